@@ -127,9 +127,9 @@ func TestStoppedDuplicatesAreCounted(t *testing.T) {
 	for stored, as := range map[bool]string{true: "retry", false: "unsure"} {
 		for _, again := range []string{"ab", "abc"} {
 			check("a retry after an error: "+as+" "+again, want{as: 2}, func(t *testing.T) *Rig {
-				r := ErrorRig(t, 7, stored)
+				r := ErrorRig(t, InDoubt, stored)
 				c := r.Dial(t)
-				Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 7)))[0].Code, 7)
+				Expect(t, "first", c.Produce(ProduceRequest(9, -1, Plain(0, "ab", 7)))[0].Code, InDoubt)
 				write(c, Plain(0, again, 7))
 				return r
 			})
@@ -181,10 +181,11 @@ func TestExceptionsAreNoticed(t *testing.T) {
 		return r
 	})
 	check(counts.Unreadable, 1, func(t *testing.T) *Rig {
-		r := ErrorRig(t, 7, true)
+		r := ErrorRig(t, InDoubt, true)
 		r.ForbidReading()
 		c := r.Dial(t)
 		c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2)))
+		r.ForgetChains()
 		write(c, Plain(0, "b", 2))
 		return r
 	})

@@ -40,7 +40,7 @@ func TestRetriesAfterAHangCountAsUnsure(t *testing.T) {
 				now := time.Now().UnixMilli()
 				batches := []Batch{Plain(0, "ab", now), Plain(0, "cd", now), Plain(0, "ef", now)}
 				for i := range batches {
-					batches[i].Large = true
+					batches[i].Large = c.want["id"] > 0
 				}
 				first := r.Dial(t)
 				for _, batch := range batches {

@@ -85,8 +85,8 @@ func TestStampsOfOthersAreNotTold(t *testing.T) {
 	})
 }
 
-// A batch whose outcome nobody knows is not in flight any more. Oncegate then takes another
-// producer id, and the client is still shown as connected wherever it has written.
+// A batch whose outcome nobody knows is not in flight any more.  The client is still shown
+// as connected wherever it has written.
 func TestStateAfterUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t)
@@ -95,9 +95,9 @@ func TestStateAfterUnknownOutcome(t *testing.T) {
 		Expect(t, "stored", c.Produce(ProduceRequest(9, -1, Plain(i, "a", 1)))[0].Code, 0)
 	}
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		return Refusal(req, wire.RequestTimedOut), nil, true
+		return Refusal(req, InDoubt), nil, true
 	})
-	Expect(t, "timed out", c.Produce(ProduceRequest(9, -1, Plain(0, "b", 1)))[0].Code, wire.RequestTimedOut)
+	Expect(t, "error", c.Produce(ProduceRequest(9, -1, Plain(0, "b", 1)))[0].Code, InDoubt)
 	for _, when := range []string{"before", "after"} {
 		all, _ := r.ProducerStates()
 		Expect(t, "lines "+when+" the next batch", len(all), 2)

@@ -71,6 +71,7 @@ type Config struct {
 	Keys       keyed.Config     // the rules for topics whose messages have ids
 	Idle       time.Duration    // after this time without use, a producer's window moves to the cache of idle producers
 	RaiseAcks  bool             // send batches upstream with acks −1 instead of 1 if they may be sent twice
+	RaiseAcks0 bool             // write batches with acks=0 like those with acks −1, and keep the responses from their client
 
 	// ClientIDs is the number of client ids for which retries and errors are counted
 	// separately. Others are counted as stats.OtherClients.
@@ -168,7 +169,8 @@ func Start(cfg Config) (*Proxy, error) {
 		p.idle.Close()
 		return nil, err
 	}
-	recovered := p.receipts.Recover(p.kafka.Topics().Restore)
+	restored := p.kafka.Topics()
+	recovered := p.receipts.Recover(restored.Restore)
 	p.ends, err = peer.NewWatch()
 	if err != nil {
 		p.keys.Close()
@@ -197,9 +199,7 @@ func Start(cfg Config) (*Proxy, error) {
 		topicID := func(topic string) [16]byte { return p.kafka.Topics().ID([]byte(topic), [16]byte{}) }
 		p.keys.RebuildFromTopics(p.ctx, cfg.Cluster, topicID, p.log)
 	})
-	p.background.Go(func() {
-		p.receipts.SendAgain(p.ctx, cfg.Cluster, recovered, func() { p.stats.Rescued.Add(1) })
-	})
+	p.background.Go(func() { p.relay.Produce.Recover(p.ctx, restored, recovered) })
 	p.noticeKernel(peer.Probe())
 	p.listeners.Start()
 	return p, nil
@@ -228,6 +228,7 @@ func (p *Proxy) relayConfig() *relay.Config {
 		Common:         p.common,
 		Stamp:          c.Stamp,
 		RaiseAcks:      c.RaiseAcks,
+		RaiseAcks0:     c.RaiseAcks0,
 		MemoryBudget:   c.MemoryBudget,
 		Windows:        p.windows,
 		Receipts:       p.receipts,

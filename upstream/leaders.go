@@ -121,3 +121,20 @@ func (leaderBrokers) IsDialError(err error) bool {
 }
 
 func (leaderBrokers) IsClosed(err error) bool { return dial.Closed(err) }
+
+// Ask sends a request that every broker can answer, such as Metadata, and returns the first response. The brokers
+// must know its version. It takes at most Config.DialTimeout. Set another if the last response was of no use, so that
+// another broker is asked first.
+func (c *Cluster) Ask(req kmsg.Request, another bool) (kmsg.Response, error) {
+	begin := lastBroker
+	if another {
+		begin = nextBroker
+	}
+	return askSoon(c, begin, func(ctx context.Context, l *link) (kmsg.Response, error) {
+		resp, err := dial.RoundTrip(ctx, l.conn, c.cfg.ClientID, req)
+		if meta, ok := resp.(*kmsg.MetadataResponse); ok && err == nil && len(meta.Brokers) == 0 {
+			err = errNoBrokers
+		}
+		return resp, err
+	})
+}

@@ -198,11 +198,12 @@ func machineOf(cfg *config.Config) check.Machine {
 // without a cluster.
 func planOf(cfg *config.Config, report *check.Report) check.Plan {
 	plan := check.Plan{
-		Stamp:     bool(cfg.Stamp),
-		RaiseAcks: bool(cfg.RaiseAcks),
-		Window:    cfg.IdempotencyWindow,
-		OwnUsers:  cfg.ListenSASLFile != "",
-		Rebuild:   bool(cfg.IdempotencyRebuild),
+		Stamp:      bool(cfg.Stamp),
+		RaiseAcks:  cfg.RaiseAcks != config.RaiseOff,
+		RaiseAcks0: cfg.RaiseAcks == config.RaiseAlways,
+		Window:     cfg.IdempotencyWindow,
+		OwnUsers:   cfg.ListenSASLFile != "",
+		Rebuild:    bool(cfg.IdempotencyRebuild),
 	}
 	plan.Room = check.Room{Bytes: int64(cfg.IdempotencyBytes), Shared: cfg.IdempotencyStore.Addresses != nil}
 	for _, r := range cfg.IdempotencyKeys {

@@ -78,7 +78,7 @@ type Config struct {
 
 	DedupCacheBytes Bytes         `env:"DEDUP_CACHE_BYTES" envDefault:"64MiB" min:"65536" max:"1099511627776" doc:"memory for remembering [idle producers](#idle-producers)"`
 	DedupIdle       time.Duration `env:"DEDUP_IDLE" envDefault:"5m" doc:"a producer that has sent nothing for this long counts as idle"`
-	RaiseAcks       Switch        `env:"RAISE_ACKS" envDefault:"on" doc:"sends batches with acks=1 as acks=all, so that an acknowledged record survives the loss of a broker; such batches fail while fewer than min.insync.replicas replicas are in sync; always on for topics with an enforced rule"`
+	RaiseAcks       Raising       `env:"RAISE_ACKS" envDefault:"on" doc:"sends batches with acks=1 as acks=all, so that an acknowledged record survives the loss of a broker; such batches fail while fewer than min.insync.replicas replicas are in sync; never off for topics with an enforced rule; with always, batches with acks=0 are protected like those with acks=all, but their client still gets no response"`
 
 	Stamp      Switch        `env:"STAMP" envDefault:"on" doc:"adds a producer id to batches that have none, so that they can be sent again without being stored twice"`
 	InDoubtTTL time.Duration `env:"IN_DOUBT_TTL" envDefault:"10m" doc:"how long Oncegate recognises the retry of a producer with idempotence off"`

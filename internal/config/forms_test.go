@@ -23,6 +23,8 @@ func formsOf(s *setting, home string) []string {
 			return []string{"off", "false", "0", "OFF", "No", "disabled"}
 		}
 		return []string{"on", "true", "1", "ON", "Yes", "enabled"}
+	case Raising:
+		return []string{"always", "ALWAYS", "Always"}
 	case Choice:
 		words := strings.Split(s.field.Tag.Get("accept"), ",")
 		word := words[len(words)/2]

@@ -80,6 +80,9 @@ func (s *setting) clean(given string) (string, error) {
 	case Switch:
 		on, err := input.Switch(text)
 		return map[bool]string{true: "on", false: "off"}[on], err
+	case Raising:
+		raising, err := raisingOf(text)
+		return string(raising), err
 	case Choice:
 		return s.choose(text)
 	case time.Duration:

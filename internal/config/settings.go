@@ -67,6 +67,8 @@ func (s *setting) accepted() string {
 		return input.Or(strings.Split(s.field.Tag.Get("accept"), ","))
 	case Switch:
 		return "on or off"
+	case Raising:
+		return "on, off or always"
 	case time.Duration:
 		return "a duration above zero such as 500ms, 30s, 5m, 48h or 7d"
 	case Bytes:

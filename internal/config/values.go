@@ -77,6 +77,28 @@ func (s *Switch) UnmarshalText(b []byte) error {
 	return err
 }
 
+// Raising says which batches are sent with acks=all.
+type Raising string
+
+// The values of Raising.
+const (
+	RaiseOff    Raising = "off"
+	RaiseOn     Raising = "on"     // those with acks=1
+	RaiseAlways Raising = "always" // also those with acks=0
+)
+
+// raisingOf reads a Switch, or the word always.
+func raisingOf(text string) (Raising, error) {
+	if _, err := input.Word(text, string(RaiseAlways)); err == nil {
+		return RaiseAlways, nil
+	}
+	on, err := input.Switch(text)
+	if on {
+		return RaiseOn, nil
+	}
+	return RaiseOff, err
+}
+
 // File is the path of a file that exists.
 type File string
 

@@ -19,6 +19,9 @@ type Messages struct {
 	// with their id. Nobody knows whether they were meant as duplicates.
 	Conflicts atomic.Uint64
 
+	// Hidden counts the errors and broken connections that the writer has waited out. Their clients saw only a delay.
+	Hidden atomic.Uint64
+
 	Hit [len(Exceptions)]atomic.Uint64 // the messages that each Exception has affected
 
 	DeadLetters Letters

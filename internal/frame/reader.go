@@ -35,6 +35,7 @@ type Reader struct {
 	last  int // length of the last frame if it was large, else 0; the next one may be as long
 
 	reads uint64
+	total atomic.Int64 // bytes so far
 
 	armed   bool      // a read deadline is set; it may be for an earlier frame
 	since   time.Time // when the half-sent frame began to arrive
@@ -140,6 +141,12 @@ func (f *Reader) Most() int { return f.max }
 
 // Reads returns how often bytes were read from the connection.
 func (f *Reader) Reads() uint64 { return f.reads }
+
+// Consumed returns how many bytes were returned as frames so far.
+func (f *Reader) Consumed() int64 { return f.total.Load() - int64(f.w-f.r) }
+
+// Received returns how many bytes were read from the connection so far. Any goroutine may call it.
+func (f *Reader) Received() int64 { return f.total.Load() }
 
 // Buffered reports whether the next n bytes have been received already.
 func (f *Reader) Buffered(n int) bool { return f.w-f.r >= n }
@@ -294,6 +301,7 @@ func (f *Reader) received() error {
 	}
 	f.w += n
 	f.reads++
+	f.total.Add(int64(n))
 	if f.want <= largeFrame {
 		f.size = min(manyFrames, max(MinChunk, 2*n))
 	} else {

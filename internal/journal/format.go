@@ -29,7 +29,8 @@ import (
 //	 24  order       uint64; later notes have higher numbers
 //	 32  data        uint64, where in the file the note's data is
 //	 40  length      uint64, the bytes of its data
-//	 48  digestsSum  uint32, the checksum of the digests; 4 unused bytes follow
+//	 48  digestsSum  uint32, the checksum of the digests
+//	 52  position    uint32, see Position; releases before 0.5.0 write 0, and ignore it
 //	 56  at          int64, when the batch came or was missed, in milliseconds since 1970
 //	 64  producerID  int64
 //	 72  epoch       int16; 2 unused bytes follow
@@ -84,6 +85,7 @@ type note struct {
 type fixed struct {
 	order, data, length uint64
 	digestsSum          uint32
+	Position            Position
 	Batch
 }
 
@@ -97,6 +99,20 @@ type Batch struct {
 	Topic     [252]byte
 	Cluster   uint64
 }
+
+// Position says where a batch lies in the chain of its producer id. Such batches have consecutive sequence
+// numbers, so they can only be stored in their order.
+type Position uint32
+
+// Alone is the position of a batch that is the only one in flight under its producer id.
+const Alone Position = 0
+
+// InChain returns the position of a batch that was joined with others, after so many of their records. That is 0 for
+// the first, and for one that was not joined.
+func InChain(before int32) Position { return Position(before) + 1 }
+
+// Before is the reverse of InChain. It returns 0 for Alone.
+func (p Position) Before() int32 { return int32(max(p, 1) - 1) }
 
 func noteAt(i uint64) int { return headerBytes + int(i)*noteBytes }
 

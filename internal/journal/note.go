@@ -20,6 +20,11 @@ type Note struct {
 // is not a chunk of the journal. If again is set, the next process sends the batch again. Sent
 // returns nil if there is no room.
 func (j *Journal) Sent(b *Batch, again bool, bytes []byte, chunk *frame.Chunk) *Note {
+	return j.SentAt(b, Alone, again, bytes, chunk)
+}
+
+// SentAt is Sent for a batch at a position in a chain.
+func (j *Journal) SentAt(b *Batch, at Position, again bool, bytes []byte, chunk *frame.Chunk) *Note {
 	if position(j.memory.all, bytes) >= 0 {
 		chunk.Retain()
 	} else {
@@ -31,6 +36,9 @@ func (j *Journal) Sent(b *Batch, again bool, bytes []byte, chunk *frame.Chunk) *
 		bytes = chunk.Bytes()[:size]
 	}
 	n := j.prepare(b, bytes, chunk)
+	if n != nil {
+		n.Position = at
+	}
 	if again {
 		n.publish(stateSend)
 	} else {
@@ -64,7 +72,7 @@ func (j *Journal) Missed(b *Batch, records []stamp.Record, sent *Note) *Note {
 	}
 	n.digestsSum = sum
 	if sent != nil {
-		n.order = sent.order
+		n.order, n.Position = sent.order, sent.Position
 	}
 	n.publish(stateMissed)
 	return n
@@ -94,7 +102,7 @@ func (n *Note) Move() *Note {
 	if moved == nil {
 		return n
 	}
-	moved.order, moved.digestsSum = n.order, n.digestsSum
+	moved.order, moved.digestsSum, moved.Position = n.order, n.digestsSum, n.Position
 	if offset, ok := n.Stored(); ok {
 		moved.SetStored(offset)
 	}

@@ -10,12 +10,13 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/emulate"
 	"github.com/oncegate/oncegate/internal/resolver"
+	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // Limits for searching a log.
 const (
-	searchReads    = 1024 // of 1 MiB each; a batch beyond that is not found
+	searchReads    = 1024 // of 1 MiB each; beyond that, the error is ErrTooMuch
 	searchAttempts = 5    // at the log's end, since the batch may still be above the high watermark
 	searchPause    = 100 * time.Millisecond
 )
@@ -28,6 +29,7 @@ type Search struct {
 	ProducerID   int64
 	Epoch        int16
 	BaseSequence int32     // the sequence of its first record
+	Before       int32     // it may also be a part of a joined batch, after so many records
 	From         int64     // a lower bound for its offset; negative if none is known
 	Since        time.Time // if From is negative, a lower bound for its timestamp
 	Likely       time.Time // its probable timestamp, or zero; this only makes a long search quicker
@@ -38,22 +40,32 @@ type Search struct {
 type Found struct {
 	Offset int64
 	Batch  []byte
+	Before int32 // Search.Before if Batch is the joined one, and otherwise 0
 }
 
-// matches reports whether a batch has the stamp that is looked for, or the mark that the
-// emulator writes instead of that stamp.
-func (s *Search) matches(h *wire.BatchHeader) bool {
-	if h.ProducerID == s.ProducerID && h.ProducerEpoch == s.Epoch && h.BaseSequence == s.BaseSequence {
-		return true
+// match returns a batch of the log if it has the stamp that is looked for. The mark that the emulator writes counts
+// as the stamp.
+func (s *Search) match(h *wire.BatchHeader, raw []byte) Found {
+	begins := func(first int32) bool {
+		if h.ProducerID == s.ProducerID && h.ProducerEpoch == s.Epoch && h.BaseSequence == first {
+			return true
+		}
+		return IsMarked(h, emulate.Batch{ProducerID: s.ProducerID, Epoch: s.Epoch, First: first})
 	}
-	return IsMarked(h, emulate.Batch{ProducerID: s.ProducerID, Epoch: s.Epoch, First: s.BaseSequence})
+	switch {
+	case begins(s.BaseSequence):
+		return Found{Offset: h.BaseOffset, Batch: raw}
+	case s.Before > 0 && h.LastOffsetDelta >= s.Before && begins(sequence.Add(s.BaseSequence, -s.Before)):
+		return Found{Offset: h.BaseOffset, Batch: raw, Before: s.Before}
+	}
+	return Found{}
 }
 
 // In looks for the batch among some that were read from the log.
 func (s *Search) In(batches []byte) (found Found) {
 	headers(batches, func(h *wire.BatchHeader, raw []byte) {
-		if h.BaseOffset >= s.From && s.matches(h) {
-			found = Found{h.BaseOffset, raw}
+		if h.BaseOffset >= s.From && found.Batch == nil {
+			found = s.match(h, raw)
 		}
 	})
 	return found
@@ -103,7 +115,7 @@ func (r *Reader) search(ctx context.Context, s *Search) (found Found, err error)
 				end, s.Reach = -1, resolver.Awaited
 			}
 		}
-		if errors.Is(err, ErrTooMuch) || errors.Is(err, sarama.ErrOffsetOutOfRange) { // or the log ends before From
+		if errors.Is(err, sarama.ErrOffsetOutOfRange) { // the log ends before From
 			return Found{}, nil
 		}
 		if err != nil || found.Batch != nil || s.Reach == resolver.Committed || s.Reach == resolver.Written && r.highWatermark >= end {

@@ -132,7 +132,7 @@ func (l Log) FindAround(ctx context.Context, h *wire.BatchHeader) (found Found, 
 		around, _ := wire.PeekBatch(raw)
 		at := int(sequence.Distance(around.BaseSequence, h.BaseSequence))
 		if around.ProducerEpoch == h.ProducerEpoch && at <= int(around.LastOffsetDelta-h.LastOffsetDelta) {
-			return Found{around.BaseOffset, raw}, at, nil
+			return Found{Offset: around.BaseOffset, Batch: raw}, at, nil
 		}
 	}
 	return Found{}, 0, err

@@ -67,8 +67,8 @@ func (r *Reader) tryEnd(ctx context.Context, s *Search, perRead int64) (found Fo
 func (r *Reader) scan(ctx context.Context, s *Search, from int64, reads int) (found Found, next int64, err error) {
 	span := Span{From: from, End: ToCommitted, Reads: reads, SkipDeleted: true, Until: func() bool { return found.Batch != nil }}
 	next, err = r.Read(ctx, span, func(h *wire.BatchHeader, raw []byte) {
-		if s.matches(h) {
-			found = Found{h.BaseOffset, raw}
+		if found.Batch == nil {
+			found = s.match(h, raw)
 		}
 	})
 	return found, next, err

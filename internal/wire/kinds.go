@@ -30,3 +30,8 @@ func IsAskedAgain(key int16) bool {
 	}
 	return IsRepeatable(key)
 }
+
+// AnyBrokerAnswers reports whether it does not matter which broker gets a request.
+func AnyBrokerAnswers(key int16) bool {
+	return kmsg.Key(key) == kmsg.Metadata || kmsg.Key(key) == kmsg.ApiVersions
+}

@@ -80,3 +80,17 @@ func AppendRequest(dst []byte, correlationID int32, clientID string, r kmsg.Requ
 	}
 	return r.AppendTo(dst)
 }
+
+// DecodeRequest decodes a request frame, its header included. The result aliases the frame.
+func DecodeRequest(frame []byte) (h RequestHeader, r kmsg.Request, err error) {
+	h, err = ParseRequestHeader(frame)
+	if err != nil {
+		return h, nil, err
+	}
+	if h.Len < 0 {
+		return h, nil, fmt.Errorf("version %d of api key %d is unknown to this build", h.Version, h.Key)
+	}
+	r = kmsg.RequestForKey(h.Key)
+	r.SetVersion(h.Version)
+	return h, r, r.ReadFrom(frame[h.Len:])
+}

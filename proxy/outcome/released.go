@@ -12,6 +12,8 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
@@ -21,12 +23,13 @@ import (
 type (
 	Batch  = receipts.Batch
 	Config = receipts.Config
-	Finder = receipts.Finder
 	Left   = receipts.Recovered
 	Topic  = receipts.Topic
 	Unread = receipts.Unread
 	Writer = receipts.Writer
 )
+
+type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
 
 const MostSearches = receipts.MaxSearches
 
@@ -89,15 +92,14 @@ func (r *Receipts) ReadTail(ctx context.Context, log *upstream.LogView, tail *st
 }
 
 func (r *Receipts) Search(ctx context.Context, c *stamp.Copy, topic string, find Finder, log *zap.Logger) error {
-	return r.in().Search(ctx, c, topic, find, log)
-}
-
-func (r *Receipts) SendAgain(ctx context.Context, cluster *upstream.Cluster, left Left, stored func()) {
-	r.in().SendAgain(ctx, cluster, left, stored)
+	return r.in().Search(ctx, c, topic, func(ctx context.Context, s kafkalog.Search) (found kafkalog.Found, err error) {
+		found.Offset, found.Batch, err = find(ctx, topic, c.Place.Partition, s.ProducerID, s.Epoch, s.BaseSequence, s.From, s.Since)
+		return found, err
+	}, log)
 }
 
 func (r *Receipts) Sending(b *Batch, topic Topic, now int64, again bool, bytes []byte, chunk *frame.Chunk) {
-	r.in().Sending(b, topic, now, again, bytes, chunk)
+	r.in().Sending(b, journal.Alone, topic, now, again, bytes, chunk)
 }
 
 func (r *Receipts) Submit(q stamp.Question) (v stamp.Verdict, changed <-chan struct{}) {

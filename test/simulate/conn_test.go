@@ -1,6 +1,7 @@
 package simulate
 
 import (
+	"encoding/binary"
 	"io"
 	"net"
 	"os"
@@ -101,15 +102,21 @@ func (c *conn) Write(b []byte) (int, error) {
 	if c.broken {
 		return 0, &net.OpError{Op: "write", Net: "tcp", Err: syscall.EPIPE}
 	}
-	if c.dialer && len(c.out) == 0 && len(b) > 4 {
-		if answer := c.net.world.answerNow(c, b[4:]); answer != nil {
-			c.in = append(c.in, answer...)
-			c.cond.Broadcast()
-			return len(b), nil
+	rest := b
+	for c.dialer && len(c.out) == 0 && len(rest) > 4 {
+		end := min(len(rest), 4+int(binary.BigEndian.Uint32(rest)))
+		answer := c.net.world.answerNow(c, rest[4:end])
+		if answer == nil {
+			break
 		}
+		c.in, rest = append(c.in, answer...), rest[end:]
+		c.cond.Broadcast()
 	}
-	c.out = append(c.out, b...)
-	c.wrote += len(b)
+	if len(rest) == 0 {
+		return len(b), nil
+	}
+	c.out = append(c.out, rest...)
+	c.wrote += len(rest)
 	c.net.changed(c)
 	return len(b), nil
 }

@@ -3,9 +3,11 @@ package endpoint
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -107,13 +109,20 @@ func (e *Endpoint) String() string {
 // Dial connects to the broker. ends is the time when the connection's SASL session expires, or zero if
 // it never does.
 func (e *Endpoint) Dial(ctx context.Context) (conn net.Conn, ends time.Time, err error) {
+	return e.DialAhead(ctx, nil)
+}
+
+// DialAhead calls Dial, and writes some requests without waiting for the cluster id. That saves a round trip. The
+// requests must be harmless, since several brokers may get them, also of another cluster.
+func (e *Endpoint) DialAhead(ctx context.Context, requests []byte) (conn net.Conn, ends time.Time, err error) {
+	dial := func(ctx context.Context, addr string) (net.Conn, error) { return e.dialAddr(ctx, addr, requests) }
 	switch addr := e.Addr(); {
 	case e.Node >= 0:
-		conn, err = e.dialAddr(ctx, addr)
+		conn, err = dial(ctx, addr)
 	case e.Pinned.IsValid():
-		conn, err = e.dialAddr(upstream.Pin(ctx, addr, e.Pinned), addr)
+		conn, err = dial(upstream.Pin(ctx, addr, e.Pinned), addr)
 	default:
-		conn, err = e.dialAny(ctx, e.kafka.Bootstrap)
+		conn, err = e.dialAny(ctx, dial)
 	}
 	if ctx.Err() == nil {
 		e.kafka.noteDial(err)
@@ -129,28 +138,62 @@ func (e *Endpoint) Dial(ctx context.Context) (conn net.Conn, ends time.Time, err
 
 // dialAddr connects to an address and asks for the cluster id. If clients log in to the brokers
 // themselves, Oncegate can't ask.
-func (e *Endpoint) dialAddr(ctx context.Context, addr string) (net.Conn, error) {
+func (e *Endpoint) dialAddr(ctx context.Context, addr string, requests []byte) (net.Conn, error) {
 	conn, err := e.kafka.Dialer.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 	e.kafka.Cluster.Reached(addr)
-	if e.kafka.Cluster.Guarded() {
-		return conn, nil
+	ahead := &followed{Conn: conn, rest: requests}
+	if !e.kafka.Cluster.Guarded() {
+		id, err := e.kafka.Dialer.ClusterID(ctx, ahead)
+		if err != nil {
+			conn.Close()
+			if len(requests) == 0 || !ahead.wasClosed {
+				return nil, err
+			}
+			// One of the requests may be the cause. Then its client must see how the broker ends the connection.
+			conn, err = e.dialAddr(ctx, addr, nil)
+			if err != nil {
+				return nil, err
+			}
+			ahead.rest = requests
+		} else {
+			e.kafka.NoteCluster(id)
+		}
 	}
-	id, err := e.kafka.Dialer.ClusterID(ctx, conn)
-	if err != nil {
-		conn.Close()
-		return nil, err
+	if len(ahead.rest) > 0 {
+		if _, err := conn.Write(ahead.rest); err != nil {
+			conn.Close()
+			return nil, err
+		}
 	}
-	e.kafka.NoteCluster(id)
 	return conn, nil
+}
+
+// followed is a connection whose first write is followed by further bytes.
+type followed struct {
+	net.Conn
+	rest      []byte
+	wasClosed bool // by the broker
+}
+
+func (c *followed) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(slices.Concat(b, c.rest))
+	c.rest = nil
+	return min(n, len(b)), err
+}
+
+func (c *followed) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	c.wasClosed = err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
+	return n, err
 }
 
 // dialAny connects to the first address that answers. It begins with the one that worked last
 // time.
-func (e *Endpoint) dialAny(ctx context.Context, all []string) (net.Conn, error) {
-	conn, n, err := upstream.First(ctx, all, int(e.first.Load()), e.dialAddr)
+func (e *Endpoint) dialAny(ctx context.Context, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
+	conn, n, err := upstream.First(ctx, e.kafka.Bootstrap, int(e.first.Load()), dial)
 	if err == nil {
 		e.first.Store(uint32(n))
 	}

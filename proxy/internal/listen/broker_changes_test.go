@@ -112,7 +112,14 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 				}
 			}
 			add := func(node int32) func() error {
-				return func() error { _, _, err := r.Broker.AddNode(node, 0); return err }
+				return func() error {
+					if _, _, err := r.Broker.AddNode(node, 0); err != nil {
+						return err
+					}
+					// A client without idempotence gets no error that would make it ask.
+					_, err := client.Request(ctx, kmsg.NewPtrMetadataRequest())
+					return err
+				}
 			}
 			more("at first")
 			change("with broker 7 added", add(7))

@@ -1,9 +1,24 @@
 package produce
 
 import (
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 )
+
+// Writes reports whether the writer takes a request with acks=0. The caller must then treat it like any other request,
+// and set Request.Acks0.
+func (s *Pipeline) Writes() bool {
+	if !s.cfg.RaiseAcks0 || s.view.TransactionalID != nil || s.keying.Memory() > 0 {
+		return false
+	}
+	for i := range s.view.Partitions {
+		if part := &s.view.Partitions[i]; part.Problem != wire.BatchOK || part.Batch.Attributes&^codecBits != 0 || !s.stamping.WouldStamp(part) {
+			return false
+		}
+	}
+	return len(s.view.Partitions) > 0
+}
 
 // Pass reports whether a request with acks=0 and the given size must be forwarded unchanged, and then counts it.
 // If it returns false, it has done nothing, and the caller must call WriteAcks0.

@@ -1,7 +1,6 @@
 package produce
 
 import (
-	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/counts"
@@ -97,19 +96,15 @@ func (s *Pipeline) countSentTwice(p *step.Request, i int, sent sentAs, resp *wir
 	}
 }
 
-// countAbandoned is called before a response is settled. If the client has given up on a hanging broker, it counts
-// the request's forwarded messages, unless the broker has refused all of them. The first such request does not count.
-func (s *Pipeline) countAbandoned(p *step.Request, r *wire.ProduceResponse) {
-	if !s.client.Disconnected.Load() {
-		return
-	}
+// countAbandoned is called for a response that comes after its client has gone. If the client has given up on a hanging
+// broker, it counts the request's forwarded messages, unless none is stored. The first such request does not count.
+func (s *Pipeline) countAbandoned(p *step.Request, isStored bool) {
 	if !s.client.GaveUp.Load() {
 		waited := time.Duration(s.cfg.Clock.Now() - p.Since)
 		s.client.GaveUp.Store(waited >= retries.LateAfter)
 		return
 	}
-	isStored := func(resp wire.ProduceResponsePartition) bool { return resp.ErrorCode == wire.None }
-	if !slices.ContainsFunc(r.Partitions, isStored) {
+	if !isStored {
 		return
 	}
 	var messages uint64

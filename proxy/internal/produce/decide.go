@@ -2,6 +2,7 @@ package produce
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -39,17 +40,23 @@ func (s *Pipeline) Memory(ofFrame int64) (int64, error) {
 	return more, nil
 }
 
-// Decide sets the disposition of each batch of p, and may block. Afterwards either p.Response is set, or
-// p.Sent has to go upstream. After an error, the caller must call Undo.
+// Decide sets the disposition of each batch of p, and may block. Afterwards p.IsAnswered is set, or p.Sent has
+// to go upstream, or the writer has taken all that is left. After an error, the caller must call Undo.
 func (s *Pipeline) Decide(p *step.Request) error {
-	s.ask.NextRequest()
+	if err := s.writers.AwaitRoom(); err != nil {
+		return err
+	}
+	hasRule := s.hasRule()
+	s.ask.NextRequest(!hasRule)
 	p.AddBatches(&s.view)
 	allAnswered := takeResponses(p)
 	if allAnswered {
 		return s.dispatch(p)
 	}
-	if err := s.conn.Connect(); err != nil {
-		return err
+	if !s.writers.IsUsed() || hasRule || s.hasProducerID() { // a writer needs no connection to the client's broker, which may be gone
+		if err := s.conn.Connect(); err != nil {
+			return err
+		}
 	}
 	if err := s.ask.ConfirmLogin(); err != nil {
 		return err
@@ -64,15 +71,20 @@ func (s *Pipeline) Decide(p *step.Request) error {
 	if err := s.stamping.LeaveOutRetries(p); err != nil {
 		return err
 	}
-	if s.cfg.Keys != nil {
+	if s.cfg.Keys != nil && !p.Acks0 {
 		err := s.keying.Decide(p)
 		s.stamping.FollowKeyed(p) // also after an error
 		if err != nil {
 			return err
 		}
 	}
-	if err := s.stamping.Stamp(p); err != nil {
+	if err := s.stamping.Take(p); err != nil {
 		return err
+	}
+	if hasRule && p.HasStamped() { // the writer must not overtake earlier batches with ids
+		if _, err := s.keying.AwaitEarlierBatches(true); err != nil {
+			return err
+		}
 	}
 	if p.Group != nil {
 		postponeUnstamped(p)
@@ -85,6 +97,25 @@ func (s *Pipeline) Decide(p *step.Request) error {
 	}
 	s.raiseAcks(p)
 	return s.dispatch(p)
+}
+
+// hasRule reports whether a batch of the request has an enforced rule.
+func (s *Pipeline) hasRule() bool {
+	for i := 0; s.cfg.Keys != nil && i < len(s.view.Partitions); i++ {
+		if enforced, _ := s.keying.JoinConditions(&s.view.Partitions[i]); enforced {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *Pipeline) hasProducerID() bool {
+	for i := range s.view.Partitions {
+		if s.view.Partitions[i].Batch.ProducerID >= 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // watchWritten makes the cluster watch the leaders and topic ids of the topics that the request writes to.
@@ -132,10 +163,13 @@ func (s *Pipeline) confirmTopics(p *step.Request) error {
 // acks=1; only clients insist on all. But they can then lose acknowledged records when the leader dies.
 // Records with ids would be lost for good, since their ids count as stored.
 func (s *Pipeline) raiseAcks(p *step.Request) {
-	if s.view.Acks != 1 {
+	if s.view.Acks != 1 && !p.Acks0 {
 		return
 	}
-	needsAll := (s.cfg.RaiseAcks && p.Repeatable()) || p.HasIDs()
+	needsAll := s.cfg.RaiseAcks && p.Repeatable() || p.HasIDs()
+	if p.Acks0 {
+		needsAll = !slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Disposition != step.Stamped })
+	}
 	if !needsAll {
 		return
 	}
@@ -147,12 +181,15 @@ func (s *Pipeline) raiseAcks(p *step.Request) {
 }
 
 // dispatch builds the whole response to p if all its batches are answered locally. Otherwise it removes
-// the locally answered batches from what goes upstream.
+// the locally answered batches and those of the writer from what goes upstream.
 func (s *Pipeline) dispatch(p *step.Request) (err error) {
 	s.completeSuccesses(p)
-	local := 0
+	local, stamped := 0, 0
 	for i := range p.Batches {
-		if b := &p.Batches[i]; b.Disposition == step.Local {
+		switch b := &p.Batches[i]; b.Disposition {
+		case step.Stamped:
+			stamped++
+		case step.Local:
 			s.countLocal(p, i)
 			local++
 			if p.Group == nil && !p.HasResponse(i) { // a group counts its parts itself
@@ -167,11 +204,16 @@ func (s *Pipeline) dispatch(p *step.Request) (err error) {
 		p.Response = s.view.AppendResponse(p.Response, func(i int) wire.PartitionResponse { return p.Batches[i].Response })
 		frame.SetLength(p.Response)
 		p.Response, err = forClient(p, p.Response)
-		if len(p.Response) == 0 {
-			p.Batches = p.Batches[:0] // so that it does not count as forwarded
+		p.IsAnswered = true
+	case local+stamped == len(p.Batches):
+		p.Sent, p.Awaited = nil, stamped
+	case local+stamped > 0:
+		if stamped > 0 {
+			p.Awaited = stamped + 1
 		}
-	case local > 0:
-		keep := func(i int) bool { return p.Batches[i].Disposition != step.Local }
+		keep := func(i int) bool {
+			return p.Batches[i].Disposition != step.Local && p.Batches[i].Disposition != step.Stamped
+		}
 		p.Split = s.view.AppendSplit(append(p.Split[:0], 0, 0, 0, 0), s.view.Body(), keep)
 		frame.SetLength(p.Split)
 		p.Sent = p.Split

@@ -6,7 +6,7 @@ import (
 )
 
 // Only stamping needs to know which responses have reached the client. So these methods call that step,
-// which explains them. For Queueing, Queued, Miss, ReturnClaims and before a delivery, the connection is locked.
+// which explains them. For Queueing, Queued, Miss, ClientGone and before a delivery, the connection is locked.
 
 // Missed is the result of Queued and Miss. The caller must pass it to ReadMissed.
 type Missed = stamping.Missed
@@ -36,8 +36,8 @@ func (s *Pipeline) BeginDisconnect() (ended func()) { return s.stamping.BeginDis
 // Miss is called if the client surely gets no response to p.
 func (s *Pipeline) Miss(p *step.Request, all Missed) Missed { return s.stamping.Miss(p, all) }
 
-// ReturnClaims is called when the client has gone. The lock must not be released between Miss and ReturnClaims.
-func (s *Pipeline) ReturnClaims() { s.stamping.ReturnClaims() }
+// ClientGone is called when the client has gone. The lock must not be released between Miss and ClientGone.
+func (s *Pipeline) ClientGone() { s.stamping.ClientGone() }
 
 // ReadMissed is called after the connection is unlocked.
 func (s *Pipeline) ReadMissed(all Missed) { s.stamping.ReadMissed(all) }

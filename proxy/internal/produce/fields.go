@@ -20,6 +20,7 @@ type sentAs struct {
 	hasIDs     bool             // its slot was chosen by its ids
 	idempotent bool             // stamped, although its client has a producer id
 	once       bool             // as far as Oncegate knows, the broker has not seen its sequence numbers before
+	newest     int64            // its newest timestamp, if the response has a log append time
 	written    []int            // the indexes of the records that were sent; nil if all were, or if the broker names no invalid record
 }
 
@@ -38,7 +39,6 @@ func (s *Pipeline) howSent(p *step.Request, i int, resp *wire.ProduceResponsePar
 		if resp.BlamesRecords && len(kb.Verdict.Write) < len(kb.Records) {
 			sent.written = slices.Clone(kb.Verdict.Write)
 		}
-	case step.Stamped:
 	default:
 		return sent
 	}
@@ -77,7 +77,10 @@ func (s *Pipeline) setFields(p *step.Request, i int, sent sentAs, resp *wire.Pro
 	}
 	switch {
 	case a.ErrorCode == wire.None:
-		s.setLogFields(p, i, sent, resp, &a)
+		if sent.stamped && a.LogAppendTime >= 0 && s.sent.ReadOnce(p.Frame) == nil {
+			sent.newest = s.sent.Partitions[i].Batch.MaxTimestamp
+		}
+		s.setLogFields(p.Version, sent, original, &a)
 	case b.HasLocalResponse:
 		a.LogAppendTime = step.UnknownTimestamp
 	case sent.written != nil:
@@ -98,16 +101,13 @@ func (s *Pipeline) setFields(p *step.Request, i int, sent sentAs, resp *wire.Pro
 }
 
 // setLogFields learns from a success, and corrects its log append time and log start offset.
-func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, resp *wire.ProduceResponsePartition, a *wire.PartitionResponse) {
-	stored, hasStart := resp.ErrorCode == wire.None, p.Version >= step.WithLogStart
+func (s *Pipeline) setLogFields(version int16, sent sentAs, resp wire.PartitionResponse, a *wire.PartitionResponse) {
+	stored, hasStart := resp.ErrorCode == wire.None, version >= step.WithLogStart
 	// If Kafka has no idempotence, a success without a log start offset comes from Oncegate's emulator.
 	appended := sent.once && stored && (!hasStart || resp.LogStartOffset >= 0)
 	now := s.cfg.Clock.Seconds()
 	s.client.Topics.WithLog(sent.to, func(l *topics.Log) {
 		topics.SetMoving(l, false)
-		if appended {
-			topics.NoteAcknowledged(l, resp.BaseOffset, now)
-		}
 		if resp.LogStartOffset >= 0 && stored {
 			l.Start, l.StartAt = resp.LogStartOffset, now
 		} else if hasStart && resp.LogStartOffset < 0 {
@@ -123,7 +123,7 @@ func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, resp *wire.
 			if l.Clock == topics.LogAppendTime {
 				a.LogAppendTime = l.TimeOf(a.BaseOffset)
 			}
-		case sent.stamped && (l.Clock == topics.CreateTime || l.Clock == topics.UnknownClock && a.LogAppendTime == s.newestTime(p, i)):
+		case sent.stamped && (l.Clock == topics.CreateTime || l.Clock == topics.UnknownClock && a.LogAppendTime == sent.newest):
 			// For a duplicate, Kafka returns the newest timestamp of the original, even if the producer has set it.
 			// This client has sent no sequence numbers, so it must not get the response for a duplicate.
 			a.LogAppendTime = step.UnknownTimestamp
@@ -131,17 +131,4 @@ func (s *Pipeline) setLogFields(p *step.Request, i int, sent sentAs, resp *wire.
 			l.Appended(resp.BaseOffset, a.LogAppendTime)
 		}
 	})
-}
-
-// newestTime returns the newest timestamp that the client has given a record in the slot of batch i.
-func (s *Pipeline) newestTime(p *step.Request, i int) int64 {
-	newest := int64(step.UnknownTimestamp)
-	if st := &p.Stamps[i]; st.Refilled() {
-		for _, r := range st.Copy.Records {
-			newest = max(newest, r.Time)
-		}
-	} else if s.sent.ReadOnce(p.Frame) == nil {
-		newest = s.sent.Partitions[i].Batch.MaxTimestamp
-	}
-	return newest
 }

@@ -18,7 +18,7 @@ type Joining uint8
 const (
 	Never     Joining = iota // it goes with its own request
 	InOrder                  // it goes with its own request, and no later batch with ids may overtake it
-	ByStamp                  // it gets a stamp, and is joined if its client has a backlog
+	ByStamp                  // it goes to the writer, which joins it; it need not end a group of batches with ids
 	ByIDs                    // its topic has an enforced rule
 	codecBits = 7            // of a batch's attributes
 )
@@ -116,7 +116,7 @@ func (s *Pipeline) isFull(part *wire.ProducePartition) bool {
 		p := s.conn.Queued(i)
 		for j := range p.Stamps {
 			at := &p.Stamps[j].Place
-			if at.Partition == part.Index && at.Topic == topic && p.Batches[j].IsStampedInFlight() {
+			if at.Partition == part.Index && at.Topic == topic && p.Batches[j].Disposition == step.Keyed {
 				count++
 				break
 			}

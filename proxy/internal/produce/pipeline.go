@@ -2,12 +2,15 @@
 //
 // For a request (decide.go), keying, stamping and tracking each decide on the batches that they handle.
 // Batches that Oncegate answers itself are removed from the request. For a response (settle.go), each
-// batch's step learns the broker's result, and the local responses are merged in. delivery.go tells the
+// batch's step learns the broker's result, and the local responses are merged in. The batches that stamping takes go
+// to the writer, whose results come back in written.go. delivery.go tells the
 // steps which responses have reached the client.
 package produce
 
 import (
+	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
@@ -21,15 +24,17 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/tracking"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 	"github.com/oncegate/oncegate/proxy/internal/windows"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
 	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
 // Config is what the pipelines of all connections share. The settings are those of proxy.Config.
 type Config struct {
 	*step.Common
-	Stamp, RaiseAcks bool
-	MemoryBudget     int64
+	Stamp, RaiseAcks, RaiseAcks0 bool
+	MemoryBudget                 int64
 
 	Windows        *windows.Table
 	Receipts       *receipts.Table
@@ -40,6 +45,8 @@ type Config struct {
 	Ends           *peer.Watch
 	ConnGeneration *atomic.Uint64 // see producerids.Config
 
+	doubts   stamping.Doubts
+	writer   writer.Config
 	ask      ask.Config
 	pids     producerids.Config
 	tracking tracking.Config
@@ -52,10 +59,20 @@ func (c *Config) InitSteps() *Config {
 	c.ask = ask.Config{Common: c.Common}
 	c.pids = producerids.Config{Common: c.Common, Pool: c.Producers, ConnGeneration: c.ConnGeneration}
 	c.tracking = tracking.Config{Common: c.Common, Windows: c.Windows}
-	c.stamping = stamping.Config{Common: c.Common, Stamp: c.Stamp, Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends}
+	c.stamping = stamping.Config{Common: c.Common, Stamp: c.Stamp, Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts}
+	c.doubts.MaxBytes, c.doubts.MaxAge = c.MemoryBudget/8, c.GiveUp
+	c.writer.Common, c.writer.ConnGeneration = c.Common, c.ConnGeneration
 	c.keying = keying.Config{Common: c.Common, Keys: c.Keys, Windows: c.Windows}
 	return c
 }
+
+// Recover finishes the batches that the previous process has left. known has their topics.
+func (c *Config) Recover(ctx context.Context, known *topics.Table, recovered receipts.Recovered) {
+	stamping.Recover(ctx, &c.stamping, &c.writer, known, recovered)
+}
+
+// Sweep must be called once a second.
+func (c *Config) Sweep(now time.Time) { c.doubts.Sweep(now) }
 
 // Pipeline takes the Produce requests of one connection through the steps.
 type Pipeline struct {
@@ -68,6 +85,7 @@ type Pipeline struct {
 	tracking tracking.Step
 	stamping stamping.Step
 	keying   keying.Step
+	writers  writer.Set
 
 	// Used by the goroutine that reads the requests.
 	view step.View
@@ -78,6 +96,9 @@ type Pipeline struct {
 	index    partitionIndex
 	rewrite  Rewriter
 
+	// Used by Done.
+	written step.View
+
 	unprotected atomic.Uint32 // why the last request was forwarded without protection, as a roster.How; 0 if it was protected
 }
 
@@ -85,15 +106,22 @@ type Pipeline struct {
 type Rewriter func(version int16, response []byte) ([]byte, error)
 
 // Init prepares s for a client. The caller must call Close.
-func (s *Pipeline) Init(cfg *Config, client *step.Client, rewrite Rewriter) {
+func (s *Pipeline) Init(cfg *Config, client *step.Client, conn writer.Conn, rewrite Rewriter) {
 	s.cfg, s.client, s.conn, s.rewrite = cfg, client, client.Conn, rewrite
+	client.Writers = &s.writers
+	s.writers.Init(&cfg.writer, client, conn, owner{s})
 	replaceValues := s.stamping.ReplaceValues
 	s.ask.Init(&cfg.ask, client, &s.view)
 	s.pids.Init(&cfg.pids, client, &s.view, &s.ask)
 	s.tracking.Init(&cfg.tracking, client, &s.view, &s.sent, &s.ask, replaceValues)
-	s.stamping.Init(&cfg.stamping, client, &s.view, &s.sent, &s.ask, &s.pids)
+	s.stamping.Init(&cfg.stamping, client, &s.view, &s.sent, &s.ask, &s.pids, &s.writers)
 	s.keying.Init(&cfg.keying, client, &s.view, &s.sent, &s.ask, &s.pids, replaceValues)
+	s.stamping.Rewrite = rewrite
+	s.keying.AwaitWriter = s.stamping.AwaitWriter
 }
+
+// AskAhead is called after a connection's first request, if that is ApiVersions; see ask.Broker.AskAhead.
+func (s *Pipeline) AskAhead() { s.ask.AskAhead() }
 
 // Register is called before the first request of a client, and again after Unregister.
 func (s *Pipeline) Register() { s.stamping.Register() }
@@ -104,11 +132,19 @@ func (s *Pipeline) Unregister() { s.stamping.Unregister() }
 // Close is called when the connection is over, and all its requests are settled or lost.
 func (s *Pipeline) Close() {
 	s.keying.LeaderChange.Leave()
+	s.stamping.Close()
+	s.writers.Look(s.cfg.Departed.Note)
 	s.stamping.Unregister()
 	s.pids.Close()
 	s.noteDeparture()
 }
 
-// ProducerIDs returns the producer ids that Oncegate uses for this connection. Only if there are any does it
-// matter which responses reach the client.
+// ProducerIDs returns the producer ids that Oncegate uses for this connection's batches with ids.
 func (s *Pipeline) ProducerIDs() *producerids.Producers { return &s.pids }
+
+// Writers returns the writers for this connection's other batches without a producer id. The caller of Init must close them.
+func (s *Pipeline) Writers() *writer.Set { return &s.writers }
+
+// HasStamped reports whether Oncegate has ever stamped a batch of this connection. Only then does it matter which
+// responses reach the client. Any goroutine may call it.
+func (s *Pipeline) HasStamped() bool { return s.writers.IsUsed() || s.pids.HadAny() }

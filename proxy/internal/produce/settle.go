@@ -12,7 +12,7 @@ import (
 )
 
 // Settle reports the broker's response for each batch to its step. It returns the frame for the
-// client.
+// client. If the writer has a batch of p, the response is made by the last to answer; see written.go.
 func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 	s.sent.Forget()
 	r := &s.response
@@ -35,10 +35,9 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 	if err := s.keying.WriteRivalLetters(p, r, &s.sent); err != nil {
 		return nil, step.ErrClientMustResend
 	}
-	if !p.Resent {
-		s.stamping.ForgetResent()
+	if s.client.Disconnected.Load() {
+		s.countAbandoned(p, slices.ContainsFunc(r.Partitions, func(resp wire.ProduceResponsePartition) bool { return resp.ErrorCode == wire.None }))
 	}
-	s.countAbandoned(p, r)
 	byNumber := false // the batches can be found by their partition numbers alone
 	if sameSingleTopic(p, r) {
 		byNumber = s.index.note(p.Batches)
@@ -57,7 +56,7 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 		} else {
 			i = s.sent.IndexOf(resp, j)
 		}
-		if i < 0 || i >= len(p.Batches) {
+		if i < 0 || i >= len(p.Batches) || p.Batches[i].Disposition == step.Stamped {
 			return nil, &step.ProtocolError{Fault: "the broker's answer names a partition that is not in the request"}
 		}
 		b := &p.Batches[i]
@@ -92,11 +91,14 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 		}
 	}
 	for i := range p.Batches {
-		if f := p.Batches[i].Disposition; f == step.Tracked || f == step.Stamped || f == step.Keyed {
+		if f := p.Batches[i].Disposition; f == step.Tracked || f == step.Keyed {
 			return nil, &step.ProtocolError{Fault: "the broker's answer lacks a partition that is in the request"}
 		}
 	}
 	s.keying.Observe(p, r)
+	if p.HasStamped() {
+		return nil, s.keepResponses(p, r, response)
+	}
 	if !replaced && !p.IsSplit() {
 		return forClient(p, response)
 	}
@@ -118,8 +120,6 @@ func isRefusedForNow(resp wire.ProduceResponsePartition) bool {
 // settleBatch tells the step of batch i the broker's response.
 func (s *Pipeline) settleBatch(p *step.Request, i int, resp *wire.ProduceResponsePartition) error {
 	switch p.Batches[i].Disposition {
-	case step.Stamped:
-		return s.stamping.Settle(p, i, resp)
 	case step.Keyed:
 		m := s.keying.Settle(p, i, resp)
 		s.stamping.SettleKeyed(p, i, m)
@@ -139,8 +139,6 @@ func (s *Pipeline) Lost(p *step.Request) {
 		switch b.Disposition {
 		case step.Tracked:
 			s.tracking.Lost(b)
-		case step.Stamped:
-			s.stamping.Lost(&p.Stamps[i])
 		case step.Keyed:
 			s.keying.Lost(&p.Stamps[i])
 		default:
@@ -155,8 +153,9 @@ func (s *Pipeline) Lost(p *step.Request) {
 //
 // An idempotent client could take any error for "not stored", and use the sequence numbers for other records.
 // So GiveUp returns nil for such a client's request. The client only sees its connection end, as without Oncegate.
+// The same holds for a request of which the writer has a batch.
 func (s *Pipeline) GiveUp(p *step.Request, code int16) []byte {
-	if s.sent.Read(p.Frame) != nil || p.HasClientSequences() {
+	if p.HasStamped() || s.sent.Read(p.Frame) != nil || p.HasClientSequences() {
 		return nil
 	}
 	s.Lost(p)
@@ -188,7 +187,7 @@ func (s *Pipeline) LeaderMoved() bool {
 	leads := false
 	for i := 0; s.conn.Queued(i) != nil; i++ {
 		p := s.conn.Queued(i)
-		if !p.IsForwarded() || s.sent.Read(p.Frame) != nil {
+		if !p.IsForwarded() || p.Sent == nil || s.sent.Read(p.Frame) != nil {
 			continue
 		}
 		for j := range s.sent.Partitions {

@@ -76,7 +76,7 @@ func (s *Pipeline) noticePassing(how roster.How) {
 	case how == roster.NotAnswered:
 		n = notices.Notice{
 			What:   "a client is not protected: it wants no answer (acks=0), so its messages can be lost or stored twice",
-			Remedy: "set acks=all in the client; in kafka-go, whose default this is, RequiredAcks: kafka.RequireAll",
+			Remedy: "set acks=all in the client; in kafka-go, whose default this is, RequiredAcks: kafka.RequireAll; or set RAISE_ACKS=always",
 		}
 	case how == roster.OldProtocol:
 		n = oldProtocol
@@ -109,6 +109,7 @@ func (s *Pipeline) Look(v *roster.View) {
 	}
 	s.countAwaited(v.InFlight)
 	s.pids.Look(v.Lines)
+	s.writers.Look(v.Lines.Add)
 }
 
 // noteDeparture keeps a client that has disconnected on the status page.
@@ -159,7 +160,7 @@ func (s *Pipeline) InFlight() (requests, batches int) {
 		requests++
 		for j := range p.Batches {
 			// The disposition of a tracked batch changes without the lock, so it is not read.
-			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Disposition == step.Transactional || b.Disposition == step.Stamped || b.Disposition == step.Keyed {
+			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Disposition == step.Transactional || b.Disposition == step.Stamped && !b.IsDone || b.Disposition == step.Keyed {
 				batches++
 			}
 		}

@@ -271,3 +271,10 @@ func (r *Rig) HangUp(t *testing.T, c *Client, batches ...Batch) {
 	close(release)
 	Eventually(t, "the broker has answered", func() bool { return sessions() < all })
 }
+
+// WarmUp stores the value "w" in partition 0. A writer sends its first batch alone. Behind it, five batches with the
+// timestamp Recent can be in flight.
+func (c *Client) WarmUp() {
+	c.T.Helper()
+	Expect(c.T, "the first batch", c.Produce(ProduceRequest(9, 1, Plain(0, "w", Recent)))[0].Code, 0)
+}

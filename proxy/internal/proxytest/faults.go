@@ -8,12 +8,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/test/tap"
 )
@@ -230,3 +232,9 @@ func (r *Rig) RemakeTopic(t *testing.T) {
 	create.Topics = append(create.Topics, topic)
 	direct.Ask(create)
 }
+
+// ForgetChains drops the bytes of the batches in doubt, as their age would. Retries then go into the old slots.
+func (r *Rig) ForgetChains() { r.Relay.Produce.Sweep(time.Now().Add(time.Hour)) }
+
+// InDoubt is an error that reaches the client, and after which its batch may be stored.
+const InDoubt = wire.NotEnoughReplicasAfterAppend

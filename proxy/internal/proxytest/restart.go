@@ -60,10 +60,27 @@ func (r *Journaled) Snapshot(t *testing.T) (dir string) {
 // request. stored says which of them it stores. The broker's own address works.
 func NewUnanswered(t *testing.T, stored []bool, change ...func(*proxy.Config)) (r *Journaled, c *Client, handled func() bool) {
 	t.Helper()
+	return newUnanswered(t, new(atomic.Bool), stored, change...)
+}
+
+// NewUnansweredBehind is NewUnanswered, but a batch with the value "w" is stored and answered first. Behind it,
+// several batches with the timestamp Recent can be in flight.
+func NewUnansweredBehind(t *testing.T, stored []bool) (r *Journaled, c *Client, handled func() bool) {
+	t.Helper()
+	var answers atomic.Bool
+	r, c, handled = newUnanswered(t, &answers, stored)
+	answers.Store(true)
+	c.WarmUp()
+	answers.Store(false)
+	return r, c, handled
+}
+
+func newUnanswered(t *testing.T, answers *atomic.Bool, stored []bool, change ...func(*proxy.Config)) (r *Journaled, c *Client, handled func() bool) {
+	t.Helper()
 	broker := NewBroker(t)
 	var count atomic.Int32
 	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-		if x.Key != kmsg.Produce {
+		if x.Key != kmsg.Produce || answers.Load() {
 			x.Pass()
 			return
 		}

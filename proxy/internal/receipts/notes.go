@@ -30,10 +30,10 @@ func journalEntry(at stamp.Place, topic Topic, slot stamp.Slot, now int64) journ
 // Sending records in the journal that a batch is about to be sent. Its bytes are in chunk. now is in
 // milliseconds since 1970. If mayResend is set, the next process sends the batch again after a kill. That also
 // needs the topic's name and topic id, to check that the topic is still the same.
-func (r *Table) Sending(b *Batch, topic Topic, now int64, mayResend bool, bytes []byte, chunk *frame.Chunk) {
+func (r *Table) Sending(b *Batch, at journal.Position, topic Topic, now int64, mayResend bool, bytes []byte, chunk *frame.Chunk) {
 	entry := journalEntry(b.Place, topic, b.Slot, now)
 	mayResend = mayResend && topic.Name != "" && topic.ID != [16]byte{}
-	b.topic, b.note = topic, r.cfg.Journal.Sent(&entry, mayResend, bytes, chunk)
+	b.topic, b.note = topic, r.cfg.Journal.SentAt(&entry, at, mayResend, bytes, chunk)
 }
 
 // BeforeDelivery records in the journal that the client may now have the success for a batch. It must be
@@ -104,7 +104,7 @@ func (r *Table) syncChanged() {
 		if n := r.notes[c]; c.Gone() {
 			n.Remove()
 			delete(r.notes, c)
-			delete(r.near, c)
+			delete(r.locations, c)
 		} else if n != nil {
 			updateNote(n, c)
 		}

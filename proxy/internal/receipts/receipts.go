@@ -47,7 +47,7 @@ type Table struct {
 	disconnecting map[string]int // for each Place.Client, the closed connections whose copies are not all open yet
 	changed       chan struct{}  // closed at the next change
 	notes         map[*stamp.Copy]*journal.Note
-	near          map[*stamp.Copy]int64 // see SetNear
+	locations     map[*stamp.Copy]Location // only for copies that a writer has sent
 
 	//lint:ignore U1000 retries.Of reads it
 	ofRetries
@@ -70,13 +70,16 @@ func New(cfg Config) *Table {
 	r := &Table{
 		cfg: cfg, seed: rand.Uint64(),
 		table: stamp.NewTable(), changed: make(chan struct{}), disconnecting: make(map[string]int),
-		notes: make(map[*stamp.Copy]*journal.Note), near: make(map[*stamp.Copy]int64),
+		notes: make(map[*stamp.Copy]*journal.Note), locations: make(map[*stamp.Copy]Location),
 	}
 	if cfg.Journal != nil {
 		r.seed = cfg.Journal.Seed()
 	}
 	return r
 }
+
+// Config returns the table's settings.
+func (r *Table) Config() Config { return r.cfg }
 
 // TimesForgotten returns how often copies were forgotten although their clients may still retry them.
 func (r *Table) TimesForgotten() uint64 { return r.timesForgotten.Load() }

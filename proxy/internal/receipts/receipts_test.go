@@ -111,7 +111,7 @@ func TestEachRecordPaysOnceAcrossKills(t *testing.T) {
 func TestJoinedBatchIsDeliveredInParts(t *testing.T) {
 	p := start(t, t.TempDir())
 	b := &Batch{Batch: stamp.Batch{Place: place, Sent: true}, Records: []stamp.Record{{Sum: 1}, {Sum: 1}, {Sum: 2}}}
-	p.Sending(b, Topic{}, time.Now().UnixMilli(), true, []byte("a batch"), nil)
+	p.Sending(b, journal.Alone, Topic{}, time.Now().UnixMilli(), true, []byte("a batch"), nil)
 	p.RecordOutcome(b, stamp.Stored, 10)
 	for n, want := range [][]int64{{11, 12}, {12}, nil} {
 		p.BeforePartialDelivery(b, n+1)

@@ -1,22 +1,14 @@
 package receipts
 
 import (
-	"context"
-	"errors"
 	"strings"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/journal"
-	"github.com/oncegate/oncegate/internal/kafkaerr"
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/resolve"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // Recovered holds the batches that were in flight when the previous process was killed, in their order.
@@ -25,7 +17,7 @@ type Recovered map[stamp.Place][]Unread
 // Recover opens a copy for each batch that an earlier process has left in the journal. It must run
 // before any client is served. handle returns the handle of a topic.
 //
-// The caller must pass the result to SendAgain. Until then, new batches of the same clients for the same
+// The caller must pass each batch of the result to Keep. Until then, new batches of the same clients for the same
 // partitions wait, since an old value must not be stored after a newer one.
 func (r *Table) Recover(handle func(Topic) uint32) Recovered {
 	if r.cfg.Journal == nil || len(r.cfg.Journal.Left) == 0 {
@@ -41,6 +33,9 @@ func (r *Table) Recover(handle func(Topic) uint32) Recovered {
 		}
 		r.change(func(t *stamp.Table) {
 			c := t.Open(at, n.Slot, stamp.Unknown, unknownOffset, n.At)
+			if n.Position != journal.Alone {
+				r.locations[c] = Location{Before: n.Position.Before(), Near: unknownOffset}
+			}
 			offset, isStored := n.Stored()
 			if isStored {
 				t.Learn(c, stamp.Stored, offset)
@@ -94,91 +89,25 @@ func (r *Table) restore(t *stamp.Table, c *stamp.Copy, n *journal.Note) {
 	}
 }
 
-// SendAgain sends the recovered batches with their old stamps. So they are stored even if their clients never
-// come back. It calls stored for each batch that a broker acknowledges. If ctx ends first, the remaining
-// batches stay in the journal for the next process.
-func (r *Table) SendAgain(ctx context.Context, cluster *upstream.Cluster, recovered Recovered, stored func()) {
-	var leaders kafkalog.LeaderClient
-	defer leaders.Close()
-	sending := make(chan struct{}, maxSending)
-	var places sync.WaitGroup
-	for at, all := range recovered {
-		places.Go(func() {
-			for n, u := range all {
-				if u.note.Sends() {
-					log := recoveryLog{PartitionLog: leaders.Log(cluster, u.topic.Name, at.Partition), cluster: cluster, batch: u, sending: sending}
-					offset, err := log.send(ctx, r.cfg.GiveUp)
-					switch {
-					case err == nil:
-						r.change(func(t *stamp.Table) { t.Learn(u.copy, stamp.Stored, offset) })
-						stored()
-					case ctx.Err() != nil:
-						return
-					default:
-						leaveToClient(all[n:])
-						r.cfg.Log.Warn("could not send a batch again that was in flight when Oncegate was killed; it is stored if its client sends it again",
-							zap.String("topic", u.topic.Name), zap.Int32("partition", at.Partition), zap.Error(err))
-					}
-				}
-				u.note.LeaveToClient()
-				r.Read(u, u.note.Bytes())
-			}
-		})
-	}
-	places.Wait()
+// Left is a batch that was in flight when the previous process was killed.
+type Left struct {
+	Copy     *stamp.Copy
+	Topic    Topic
+	Position journal.Position
+	SentAt   time.Time
+	// Batch is valid until Keep.
+	Batch []byte
+	// Sends is set if the batch is to be sent again, even if its client never comes back.
+	Sends bool
 }
 
-const (
-	maxSending     = 16              // batches at a time
-	attemptTimeout = 5 * time.Second // a broker may hang while another one has become the leader
-)
-
-var (
-	errTooOld     = errors.New("it is older than UPSTREAM_GIVE_UP")
-	errOtherTopic = errors.New("its topic was deleted and created again")
-)
-
-// recoveryLog is the log to which a recovered batch is sent. It refuses the batch if the topic was deleted and
-// created again.
-type recoveryLog struct {
-	kafkalog.PartitionLog
-	cluster *upstream.Cluster
-	batch   Unread
-	sending chan struct{}      // a semaphore for the writes to all logs
-	stop    context.CancelFunc // ends send
+// LeftOf describes a recovered batch.
+func LeftOf(u Unread) Left {
+	return Left{u.copy, u.topic, u.note.Position, time.UnixMilli(u.note.At), u.note.Bytes(), u.note.Sends()}
 }
 
-// send sends the batch until a broker stores or refuses it. It gives up when the earlier process
-// would have done so.
-func (l recoveryLog) send(ctx context.Context, giveUp time.Duration) (offset int64, err error) {
-	ctx, l.stop = context.WithDeadline(ctx, time.UnixMilli(l.batch.note.At).Add(giveUp))
-	defer l.stop()
-	if ctx.Err() != nil {
-		return 0, errTooOld
-	}
-	task := resolver.Task{Goal: resolver.Write, Repeat: resolver.UntilFinal, SuccessIsProof: true, Resent: true}
-	res := resolve.Run(ctx, resolve.Job{Task: task, Log: l, Batch: l.batch.note.Bytes()})
-	if res.Outcome == resolver.Stored || res.Err != nil {
-		return res.Offset, res.Err
-	}
-	return 0, kafkaerr.FromCode(res.Appended.Partition().ErrorCode)
-}
-
-func (l recoveryLog) Append(ctx context.Context, batch []byte) (kafkalog.Appended, error) {
-	l.sending <- struct{}{}
-	defer func() { <-l.sending }()
-	if ctx.Err() != nil { // check first, since the request for the leader ignores ctx
-		return kafkalog.Appended{}, ctx.Err()
-	}
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	same, err := l.cluster.HasTopic(ctx, l.batch.topic.Name, l.batch.note.Partition, l.batch.topic.ID)
-	if err != nil {
-		return kafkalog.Appended{}, err
-	}
-	if !same {
-		l.stop()
-		return kafkalog.Appended{}, errOtherTopic
-	}
-	return l.PartitionLog.Append(ctx, batch)
+// Keep turns a recovered batch into an open copy. Only its client's return can send it again from now on.
+func (r *Table) Keep(u Unread) {
+	u.note.LeaveToClient()
+	r.Read(u, u.note.Bytes())
 }

@@ -50,6 +50,9 @@ func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, 
 		case res.Why == resolver.Full:
 			state = stamp.Taken
 			limitSearches(v.Copy, res.Answer)
+			if _, isChained := r.locations[v.Copy]; isChained { // the error may be about a gap before the slot
+				v.Copy.Searches = MaxSearches
+			}
 		case err == nil:
 			code = resp.ErrorCode
 		}
@@ -58,39 +61,19 @@ func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, 
 	return stored, code, err
 }
 
-// SetNear records an offset shortly after which a copy probably lies, or −1. It only makes the search quicker.
-func (r *Table) SetNear(c *stamp.Copy, offset int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !c.Gone() {
-		r.near[c] = offset
-	}
-}
-
-// Near returns the offset that SetNear has recorded, or −1.
-func (r *Table) Near(c *stamp.Copy) int64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if offset, ok := r.near[c]; ok {
-		return offset
-	}
-	return unknownOffset
-}
-
-// Finder looks for a batch in the log, as upstream.Cluster.FindBatch does.
-type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
+// Finder looks for a batch in the log.
+type Finder func(context.Context, kafkalog.Search) (kafkalog.Found, error)
 
 // finderLog is a log that can only be searched.
 type finderLog struct {
 	kafkalog.PartitionLog
 	find  Finder
-	topic string
-	index int32
+	found *kafkalog.Found // the last result
 }
 
-func (l finderLog) Find(ctx context.Context, s kafkalog.Search) (found kafkalog.Found, err error) {
-	found.Offset, found.Batch, err = l.find(ctx, l.topic, l.index, s.ProducerID, s.Epoch, s.BaseSequence, s.From, s.Since)
-	return found, err
+func (l finderLog) Find(ctx context.Context, s kafkalog.Search) (_ kafkalog.Found, err error) {
+	*l.found, err = l.find(ctx, s)
+	return *l.found, err
 }
 
 // ErrNotFound means that a broker has refused a slot as taken, but the log shows nothing in it.
@@ -105,11 +88,13 @@ func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Fi
 	if c.State == stamp.Taken {
 		task.Goal = resolver.ReadTaken
 	}
+	before := r.locations[c].Before
 	r.mu.Unlock()
+	var found kafkalog.Found
 	res := resolve.Run(ctx, resolve.Job{
 		Task:   task,
-		Log:    finderLog{find: find, topic: topic, index: c.Place.Partition},
-		Search: kafkalog.Search{ProducerID: c.Slot.ProducerID, Epoch: c.Slot.Epoch, BaseSequence: c.Slot.First, Since: time.UnixMilli(c.Oldest()).Add(-r.cfg.GiveUp)},
+		Log:    finderLog{find: find, found: &found},
+		Search: kafkalog.Search{ProducerID: c.Slot.ProducerID, Epoch: c.Slot.Epoch, BaseSequence: c.Slot.First, Before: before, Since: time.UnixMilli(c.Oldest()).Add(-r.cfg.GiveUp)},
 	})
 	var held []stamp.Record
 	switch {
@@ -135,7 +120,7 @@ func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Fi
 		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
 			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(res.Err))
 	}
-	r.change(func(t *stamp.Table) { t.Find(c, held, res.Offset) })
+	r.change(func(t *stamp.Table) { r.find(t, c, held, res.Offset, found.Before) })
 	return nil
 }
 

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/IBM/sarama"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -27,8 +27,8 @@ func TestSearchesThatFail(t *testing.T) {
 			c = t.Open(place, stamp.Slot{}, stamp.Taken, unknownOffset, 0)
 			t.Read(c, []stamp.Record{{Sum: 1}})
 		})
-		find := func(context.Context, string, int32, int64, int16, int32, int64, time.Time) (int64, []byte, error) {
-			return 0, nil, failure
+		find := func(context.Context, kafkalog.Search) (kafkalog.Found, error) {
+			return kafkalog.Found{}, failure
 		}
 		for range MaxSearches {
 			_ = r.Search(t.Context(), c, "orders", find, zap.NewNop())

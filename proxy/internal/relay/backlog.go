@@ -85,7 +85,7 @@ func (o *outbox) nextResponseIsProduce() bool {
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
 	for i := range o.s.pending.size {
-		if p := o.s.pending.at(i); !p.isInternal() {
+		if p := o.s.pending.at(i); !p.isInternal() && !p.Acks0 {
 			return len(p.Batches) > 0
 		}
 	}

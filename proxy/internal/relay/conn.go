@@ -6,10 +6,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// conn implements step.Conn and login.Client for a session. Those interfaces explain the methods.
+// conn implements step.Conn, writer.Conn and login.Client for a session. Those interfaces explain the methods.
 type conn struct{ s *Session }
 
 func (c conn) Lock()                                       { c.s.mu.Lock() }
@@ -17,7 +18,6 @@ func (c conn) Unlock()                                     { c.s.mu.Unlock() }
 func (c conn) Wake()                                       { c.s.wakeUp() }
 func (c conn) FlushResponses()                             { c.s.out.flushAll() }
 func (c conn) CheckForDisconnect(now int64, mayProbe bool) { c.s.out.checkForDisconnect(now, mayProbe) }
-func (c conn) End()                                        { c.s.out.recordDisconnect(allBytes) }
 func (c conn) Kill()                                       { c.s.Kill() }
 func (c conn) Connect() error                              { return c.s.up.ensureConnected() }
 func (c conn) FlushRequests()                              { c.s.reader.flush() }
@@ -43,4 +43,42 @@ func (c conn) Queued(i int) *step.Request {
 		return nil
 	}
 	return &c.s.pending.at(i).Request
+}
+
+func (c conn) HasUpstream() bool { return c.s.up.conn != nil }
+func (c conn) GiveUp()           { c.s.giveUp() }
+
+func (c conn) Post(request []byte, correlationID int32) { c.s.up.queue(nil, correlationID, request) }
+
+func (c conn) CutUpstream() {
+	if up := c.s.up.conn; up != nil {
+		peer.Cut(up)
+	}
+}
+
+func (c conn) HasNoTimeFor(wait time.Duration) bool {
+	d := c.s.drain.Load()
+	return d != nil && !d.hasTimeFor(int64(wait), c.s.cfg.Clock.Now())
+}
+
+func (c conn) FlushSoon() {
+	if !c.s.up.isFlushDue.Swap(true) {
+		go c.s.up.flushSoon()
+	}
+}
+
+func (c conn) Respond(p *step.Request, response []byte) {
+	s := c.s
+	s.out.mu.Lock()
+	s.mu.Lock()
+	s.responseCount++
+	s.watch.Answer(s.cfg.Clock, p)
+	p.Response, p.IsAnswered = response, true
+	s.out.bufferReady()
+	inputDone := s.inputDone
+	s.mu.Unlock()
+	s.out.mu.Unlock()
+	if inputDone {
+		s.finishIfDone()
+	}
 }

@@ -102,7 +102,7 @@ func (s *Session) finish() {
 		s.socket.SetWriteDeadline(until)
 	}
 	s.mu.Lock()
-	up, onlyAcks0 := s.up.conn, s.up.renewal.usesAcks0 && s.pending.size == 0
+	up, onlyAcks0 := s.up.conn, s.up.renewal.usesAcks0 && s.up.requests.size == 0
 	s.mu.Unlock()
 	if up == nil {
 		return
@@ -114,4 +114,15 @@ func (s *Session) finish() {
 		}
 	}
 	up.Close()
+}
+
+// finishIfDone writes the buffered responses and calls finish, if isFinished is true.
+func (s *Session) finishIfDone() {
+	s.mu.Lock()
+	isFinished := s.isFinished()
+	s.mu.Unlock()
+	if isFinished {
+		s.out.flushAll()
+		s.finish()
+	}
 }

@@ -12,7 +12,7 @@ import (
 func (o *outbox) noteDisconnect() {
 	o.s.client.Disconnected.Store(true)
 	ended := func() {}
-	if o.s.pipe.ProducerIDs().HadAny() {
+	if o.s.pipe.HasStamped() {
 		ended = o.s.pipe.BeginDisconnect()
 	}
 	o.s.cfg.endings.Go(func() {
@@ -70,9 +70,10 @@ func (o *outbox) recordDisconnect(arrived int64) {
 	for i := range o.s.pending.size {
 		missed = o.s.pipe.Miss(&o.s.pending.at(i).Request, missed)
 	}
-	o.s.pipe.ReturnClaims()
+	o.s.pipe.ClientGone()
 	o.s.mu.Unlock()
 	o.mu.Unlock()
 	o.s.pipe.ReadMissed(missed)
 	o.releaseDelivered(allBytes)
+	o.s.pipe.Writers().Settle()
 }

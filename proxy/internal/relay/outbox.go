@@ -29,7 +29,7 @@ type outbox struct {
 
 	// unconfirmed holds the requests whose stamped batches were answered with success, until the
 	// client's machine has acknowledged the response in TCP. The session's mu guards it.
-	unconfirmed      queue
+	unconfirmed      queue[*pending]
 	unconfirmedBytes int // bytes that the requests in unconfirmed take
 	counted          int // the part of unconfirmedBytes that is added to Config.remembered
 }
@@ -45,27 +45,32 @@ const (
 	UnconfirmedShare = 8
 )
 
-// emit buffers the response to the oldest request, and the local responses that follow it.
-func (o *outbox) emit(response []byte) {
+// emit buffers the response to p, and the complete responses that follow it. If an earlier request still waits for the
+// writer, p keeps a copy.
+func (o *outbox) emit(p *pending, response []byte) {
 	o.mu.Lock()
+	defer o.mu.Unlock()
 	o.s.mu.Lock()
-	p := o.s.popPending()
-	o.s.watch.Gathered(&p.Request)
-	internal := p.isInternal()
-	o.buffer(p, response)
-	o.s.mu.Unlock()
-	if internal {
-		o.s.release(p)
-	}
+	defer o.s.mu.Unlock()
 	o.bufferReady()
-	o.mu.Unlock()
+	if o.s.pending.at(0) == p {
+		o.buffer(o.s.popPending(), response)
+		o.bufferReady()
+		return
+	}
+	if !p.isInternal() {
+		p.Response = append(p.Response[:0], response...)
+	}
+	p.IsAnswered = true
 }
 
 // buffer appends the response to p, which has left the queue of requests. It also decides when
 // p's memory is released; mu and the session's mu are held.
 func (o *outbox) buffer(p *pending, response []byte) {
 	o.pastHints = max(o.pastHints, p.pastHints)
-	if p.isInternal() {
+	o.s.watch.Gathered(&p.Request)
+	if p.isInternal() || p.Acks0 {
+		p.next, o.toRelease = o.toRelease, p
 		return
 	}
 	if len(p.Batches) > 0 && o.isPacing() {
@@ -114,18 +119,18 @@ func (o *outbox) nextResponseAt() int64 {
 	return o.offered.Load() + o.size
 }
 
-// emitReady buffers the local responses at the head of the queue.
+// emitReady buffers the complete responses at the head of the queue.
 func (o *outbox) emitReady() {
 	o.mu.Lock()
-	o.bufferReady()
-	o.mu.Unlock()
-}
-
-// bufferReady does the work of emitReady; mu is held.
-func (o *outbox) bufferReady() {
+	defer o.mu.Unlock()
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
-	for o.s.pending.size > 0 && o.s.pending.at(0).handling == handleLocal {
+	o.bufferReady()
+}
+
+// bufferReady does the work of emitReady; mu and the session's mu are held.
+func (o *outbox) bufferReady() {
+	for o.s.pending.size > 0 && o.s.pending.at(0).IsAnswered {
 		p := o.s.popPending()
 		o.buffer(p, p.Response)
 	}
@@ -138,7 +143,7 @@ func (o *outbox) flush() {
 	held := o.takeHeld()
 	if len(o.parts) > 0 && !o.s.client.Disconnected.Load() {
 		now := o.s.cfg.Clock.Now()
-		if o.s.pipe.ProducerIDs().HadAny() && o.hasBacklog(now) {
+		if o.s.pipe.HasStamped() && o.hasBacklog(now) {
 			o.writeFirstByte(now)
 		}
 		o.wroteAt.Store(now)

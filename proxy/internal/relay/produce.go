@@ -26,6 +26,9 @@ func (r *requestReader) routeProduce(h *wire.RequestHeader, request []byte, c *f
 		r.flushAndRelease(cost)
 		return nil
 	}
+	if !wantsResponse && s.pipe.Writes() {
+		return r.routeWritten(h, request, c, cost)
+	}
 	if !wantsResponse {
 		isUnchanged := s.pipe.Pass(len(request))
 		if isUnchanged {
@@ -41,28 +44,51 @@ func (r *requestReader) routeProduce(h *wire.RequestHeader, request []byte, c *f
 	return r.writer.Write(coalesce.Request{Header: *h, Frame: request, Chunk: c, Cost: cost, WantsResponse: wantsResponse})
 }
 
+// routeWritten routes a request with acks=0 whose batches go to the writer.
+func (r *requestReader) routeWritten(h *wire.RequestHeader, request []byte, c *frame.Chunk, cost int64) (err error) {
+	cost, err = r.reserveProduce(len(request), cost)
+	if err != nil {
+		return err
+	}
+	r.s.mu.Lock()
+	r.s.up.renewal.usesAcks0 = true
+	r.s.mu.Unlock()
+	return r.decide(&coalesce.Request{Header: *h, Frame: request, Chunk: c, Cost: cost})
+}
+
 // routeReserved routes a Produce request whose memory is reserved.
-func (r *requestReader) routeReserved(next coalesce.Request) (err error) {
-	s := r.s
+func (r *requestReader) routeReserved(next coalesce.Request) error {
 	if !next.WantsResponse {
 		return r.routeAcks0(&next)
 	}
+	return r.decide(&next)
+}
+
+// decide lets the pipeline decide on a request, and queues it.
+func (r *requestReader) decide(next *coalesce.Request) (err error) {
+	s := r.s
 	begun := next.Responses != nil // a group has stored some of its batches already
 	if !begun && s.isTooLate() {
 		s.memory.Release(next.Cost)
 		return frame.ErrStopped
 	}
-	if len(s.pipe.ProducerIDs().All()) > 0 {
+	if s.pipe.HasStamped() {
 		s.out.forgetIfMany()
 	}
 	p := s.newPending(&next.Header)
 	p.handling, p.Group, p.Responses, p.Delivery = handleProduce, next.Group, next.Responses, next.Delivery
+	p.Acks0 = !next.WantsResponse
 	p.keep(next.Frame, next.Chunk, next.Cost)
 	err = s.pipe.Decide(&p.Request)
 	switch {
 	case err != nil:
 	case p.IsForwarded() && !begun && s.isTooLate(): // the decision may have waited
 		err = frame.ErrStopped
+	case p.Acks0 && p.IsForwarded() && p.Awaited != len(p.Batches): // the writer can't take it after all
+		s.pipe.Undo(&p.Request)
+		r.forward(nil, next.Frame)
+		r.flush()
+		s.release(p)
 	case p.IsForwarded():
 		err = r.forwardProduce(p)
 	default:
@@ -92,11 +118,14 @@ func (r *requestReader) forwardProduce(p *pending) error {
 	if r.in.Memory == nil && len(p.Stamps) > 0 && !s.client.SASLPassthrough.Load() {
 		r.in.Memory = s.cfg.Journal
 	}
-	missed := s.push(p)
 	s.watch.Queued(&p.Request)
-	s.up.noteForwarded(p)
-	s.up.unsent = frame.Append(s.up.unsent, p.Sent)
-	s.mu.Unlock()
+	if p.Sent != nil {
+		s.up.queue(p, p.CorrelationID, p.Sent)
+	}
+	missed := s.push(p)
+	if s.pipe.Writers().Deliver() { // it releases mu
+		r.localReady = true
+	}
 	s.pipe.ReadMissed(missed)
 	return nil
 }
@@ -123,6 +152,9 @@ func (r *requestReader) reserveProduce(size int, held int64) (cost int64, err er
 	defer r.s.memory.Done()
 	ofFrame := cmp.Or(held, int64(size))
 	besides, err := r.s.pipe.Memory(ofFrame)
+	if r.isQueueLong {
+		besides += pendingBytes
+	}
 	if more := ofFrame + besides - held; err == nil && more > 0 {
 		err = r.s.memory.Take(more, held > 0)
 	}

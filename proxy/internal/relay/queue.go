@@ -16,7 +16,6 @@ const (
 	handlePass     handling = iota // forward it as it is; a large one without holding it in memory
 	handleProduce                  // a Produce response: the steps learn from it
 	handleRewrite                  // rewrite its addresses or api versions
-	handleLocal                    // Oncegate itself answers
 	handleToken                    // it is a SASL token without a Kafka header
 	handleInternal                 // it is for Oncegate, which has sent the request itself
 )
@@ -25,10 +24,8 @@ const (
 // in which they came. The responses go out in the same order.
 type pending struct {
 	step.Request
-	key           int16
-	correlationID int32
-	handling      handling
-	afterAcks0    bool // the request before it gets no response (acks=0)
+	key      int16
+	handling handling
 
 	cost int64 // bytes taken from the memory budget
 	// internal receives the response if the request is Oncegate's own. It is nil for a client's request.
@@ -87,7 +84,7 @@ func (s *Session) newPending(h *wire.RequestHeader) *pending {
 	if p == nil {
 		p = allocPending()
 	}
-	p.key, p.Version, p.correlationID = h.Key, h.Version, h.CorrelationID
+	p.key, p.Version, p.CorrelationID = h.Key, h.Version, h.CorrelationID
 	p.Since = s.cfg.Clock.Now()
 	return p
 }
@@ -131,7 +128,7 @@ func (s *Session) push(p *pending) produce.Missed {
 
 // popPending removes the oldest request from the queue; mu is held.
 func (s *Session) popPending() *pending {
-	if s.pending.size == maxPending {
+	if s.pending.size == maxPending || s.pending.size == maxPendingWrites {
 		s.wakeUp()
 	}
 	return s.pending.pop()
@@ -141,22 +138,22 @@ func (s *Session) popPending() *pending {
 // that come before a Produce request; mu is held.
 func (s *Session) awaitsProduce() bool {
 	for i := range s.pending.size {
-		if r := s.pending.at(i).handling; r == handleProduce || r == handleInternal {
+		if p := s.pending.at(i); !p.IsAnswered && (p.handling == handleProduce || p.handling == handleInternal) {
 			return true
 		}
 	}
 	return false
 }
 
-// queue is a first-in first-out queue of pending requests. It reuses its memory.
-type queue struct {
-	ring       []*pending
+// queue is a first-in first-out queue. It reuses its memory.
+type queue[T any] struct {
+	ring       []T
 	head, size int
 }
 
-func (q *queue) push(p *pending) {
+func (q *queue[T]) push(p T) {
 	if q.size == len(q.ring) {
-		grown := make([]*pending, max(8, 2*len(q.ring)))
+		grown := make([]T, max(8, 2*len(q.ring)))
 		for i := range q.size {
 			grown[i] = q.at(i)
 		}
@@ -166,12 +163,12 @@ func (q *queue) push(p *pending) {
 	q.size++
 }
 
-// at returns the i-th oldest request.
-func (q *queue) at(i int) *pending { return q.ring[(q.head+i)&(len(q.ring)-1)] }
+// at returns the i-th oldest element.
+func (q *queue[T]) at(i int) T { return q.ring[(q.head+i)&(len(q.ring)-1)] }
 
-func (q *queue) pop() *pending {
+func (q *queue[T]) pop() T {
 	p := q.ring[q.head]
-	q.ring[q.head] = nil
+	clear(q.ring[q.head:][:1])
 	q.head = (q.head + 1) & (len(q.ring) - 1)
 	q.size--
 	return p

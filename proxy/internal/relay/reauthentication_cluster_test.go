@@ -44,7 +44,7 @@ func TestRenewalStaysInItsCluster(t *testing.T) {
 	Expect(t, "before", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{0, 0, 0}})
 	s := r.TheSession(t)
 	for first := range int32(2) {
-		Expect(t, "another producer", there.Produce(ProduceRequest(9, -1, Batch{PID: s.Pipeline().ProducerIDs().All()[0].ID(), First: first, Count: 1}))[0].Code, 0)
+		Expect(t, "another producer", there.Produce(ProduceRequest(9, -1, Batch{PID: r.ReadLog(t, 1)[0].ProducerID, First: first, Count: 1}))[0].Code, 0)
 	}
 	move()
 	s.EndsIn(time.Millisecond)

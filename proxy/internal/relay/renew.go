@@ -178,12 +178,7 @@ func (u *uplink) awaitHandled(old net.Conn) {
 
 // hasInFlight reports whether a request that was written upstream has no response yet; the session's mu is
 // held.
-func (u *uplink) hasInFlight() bool {
-	for range u.written() {
-		return true
-	}
-	return false
-}
+func (u *uplink) hasInFlight() bool { return u.requests.size > u.renewal.unwritten }
 
 // noteQuiet wakes a renewal that waits until everything is answered; the session's mu is held.
 func (u *uplink) noteQuiet() {

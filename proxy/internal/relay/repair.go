@@ -8,34 +8,49 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
 // repair replaces up, a broken upstream connection. It connects again, and sends every unanswered request
 // again, in order and with the same producer id, epoch and sequence number. So the broker appends only what it
-// doesn't have yet, and the client notices only a delay. If that is not possible, repair returns false, and
-// the session has to end.
-func (r *responseReader) repair(up net.Conn, cause error) bool {
+// doesn't have yet, and the client notices only a delay. If that is not possible, the session
+// has to end. The writer sends its own requests again, and next is nil if there are no others; see detach.go.
+func (r *responseReader) repair(up net.Conn, cause error) (next net.Conn, goesOn bool) {
 	var bad *step.ProtocolError
 	if errors.As(cause, &bad) {
 		r.s.client.Log().Error("closed a connection: "+bad.Fault, zap.String("hint", "this is a fault of Oncegate or of the broker; please report it"))
-		return false
+		return nil, false
+	}
+	if r.s.up.current() == up {
+		peer.Cut(up) // it ends a write that waits
 	}
 	locked := r.s.up.lockBroken(up)
 	if !locked {
-		return r.s.client.Ctx.Err() == nil
+		if r.s.client.Ctx.Err() != nil {
+			return nil, false
+		}
+		return r.s.up.current(), true
 	}
-	defer r.s.up.mu.Unlock()
+	isSending := false
+	defer func() {
+		if !isSending {
+			r.s.up.mu.Unlock()
+		}
+	}()
 	up.Close()
 	if r.s.client.Ctx.Err() != nil {
-		return false
+		return nil, false
 	}
 	// The broker's log may have changed.
 	r.s.client.Endpoint.NewGeneration()
+	if r.s.up.handOver() {
+		return nil, true
+	}
 	deadline, ok := r.s.up.mayResend()
 	if !ok {
-		return false
+		return nil, false
 	}
 	r.s.client.Log().Info("the upstream connection broke; sending its unanswered requests again", zap.Error(cause))
 	r.s.cfg.Stats.Reconnects.Add(1)
@@ -43,12 +58,12 @@ func (r *responseReader) repair(up net.Conn, cause error) bool {
 		inTime := r.s.up.pause(r.repairAttempts, deadline)
 		if !inTime {
 			if r.s.client.Ctx.Err() != nil {
-				return false
+				return nil, false
 			}
 			r.s.cfg.Stats.GaveUp.Add(1)
 			r.s.client.Log().Warn("gave up on unanswered requests; the client has to send again", zap.Duration("after", r.s.cfg.GiveUp))
 			r.failAll(wire.RequestTimedOut)
-			return false
+			return nil, false
 		}
 		ctx, cancel := context.WithDeadline(r.s.client.Ctx, deadline)
 		up, ends, err := r.s.client.Endpoint.Dial(ctx)
@@ -57,21 +72,19 @@ func (r *responseReader) repair(up net.Conn, cause error) bool {
 		case err == nil && !r.s.client.SameCluster():
 			up.Close()
 			r.failAll(wire.NotLeaderOrFollower)
-			return false
+			return nil, false
 		case err == nil:
-			err = r.s.up.sendAgain(up, ends)
-			if err == nil {
-				r.repairAttempts++ // counts as a failed attempt until the broker answers
-				return true
+			isSending = r.s.up.sendAgain(up, ends)
+			if !isSending {
+				up.Close()
+				return nil, false
 			}
-			up.Close()
-			if err == errClientGone {
-				return false
-			}
+			r.repairAttempts++ // counts as a failed attempt until the broker answers
+			return up, true
 		case r.s.pipe.LeaderMoved():
 			r.s.client.Log().Info("another broker may lead a partition now; the client has to send again", zap.Error(err))
 			r.failAll(wire.NotLeaderOrFollower)
-			return false
+			return nil, false
 		}
 		r.s.client.Log().Debug("sending again failed", zap.Int("attempt", r.repairAttempts), zap.Error(err))
 	}
@@ -88,8 +101,9 @@ func (u *uplink) mayResend() (deadline time.Time, ok bool) {
 		return time.Time{}, false
 	}
 	oldest := int64(0)
-	for p := range u.written() {
-		if p.Sent == nil || p.handling == handleProduce && !p.Repeatable() || oldest == 0 && p.afterAcks0 {
+	for f := range u.written() {
+		p := f.p
+		if p.Sent == nil || p.handling == handleProduce && !p.Repeatable() || oldest == 0 && f.afterAcks0 {
 			return time.Time{}, false
 		}
 		if oldest == 0 {
@@ -113,7 +127,7 @@ func (u *uplink) isAbandoned() bool {
 		return false
 	}
 	for i := range u.s.pending.size {
-		if u.s.pending.at(i).handling == handleProduce {
+		if p := u.s.pending.at(i); p.handling == handleProduce && !p.IsAnswered {
 			return true
 		}
 	}
@@ -142,33 +156,38 @@ func (u *uplink) pause(attempt int, deadline time.Time) bool {
 	}
 }
 
-var errClientGone = errors.New("the client has closed its connection")
-
 // sendAgain writes all requests to up that were written before and are unanswered. From then on the
-// session uses up; mu is held.
-func (u *uplink) sendAgain(up net.Conn, ends time.Time) error {
+// session uses up. mu is held. sendAgain returns false if the client has gone. Otherwise it releases mu after the write.
+func (u *uplink) sendAgain(up net.Conn, ends time.Time) bool {
 	u.s.mu.Lock()
 	if u.isAbandoned() { // connecting may have taken a while
 		u.s.mu.Unlock()
-		return errClientGone
+		return false
 	}
 	var segments [][]byte
-	for p := range u.written() {
-		segments = append(segments, p.Sent)
-		p.Resent = true
+	for f := range u.written() {
+		segments = append(segments, f.p.Sent)
+		f.p.Resent = true
 	}
 	u.s.watch.Forward(u.s.cfg.Clock)
 	u.adopt(up, ends)
 	u.s.mu.Unlock()
 	u.s.cfg.Stats.Resent.Add(uint64(len(segments)))
-	_, err := u.writer.Write(up, segments)
-	return err
+	// The caller has to read responses meanwhile. Otherwise a large one could stall both sides.
+	go func() {
+		defer u.mu.Unlock()
+		if _, err := u.writer.Write(up, segments); err != nil {
+			up.Close()
+		}
+	}()
+	return true
 }
 
 // failAll answers the Produce requests at the head of the queue with a retriable error. It stops at the
 // first request for which the pipeline does not allow that.
 func (r *responseReader) failAll(code int16) {
 	for {
+		r.s.out.emitReady()
 		r.s.mu.Lock()
 		if r.s.pending.size == 0 || r.s.pending.at(0).handling != handleProduce {
 			r.s.mu.Unlock()
@@ -180,7 +199,7 @@ func (r *responseReader) failAll(code int16) {
 		if response == nil {
 			break
 		}
-		r.s.out.emit(response)
+		r.s.out.emit(p, response)
 	}
 	r.s.out.flushAll()
 }

@@ -3,6 +3,7 @@ package relay
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,15 +23,18 @@ type requestReader struct {
 	stop   stopping
 	writer coalesce.Writer
 
-	registered bool // Pipeline.Register was called for the client's current user and client id
-	localReady bool // a local response may be at the head of the queue
+	registered  bool // Pipeline.Register was called for the client's current user and client id
+	isQueueLong bool // see maxPendingWrites
+	localReady  bool // a local response may be at the head of the queue
 }
 
 // read handles the client's requests until the client or Oncegate ends the connection.
 func (r *requestReader) read() error {
 	defer r.s.memory.Done()
+	defer r.s.position.routed.Store(math.MaxInt64)
 	for {
 		r.s.memory.Done()
+		r.notePosition()
 		if err := r.awaitQueueSpace(); err != nil {
 			return err
 		}
@@ -95,11 +99,19 @@ func (r *requestReader) noteServing() {
 // reads no responses would use up the memory.
 const maxPending = 1024
 
+// While the writer is at work, the limit is maxPendingWrites, since some clients send a request for each message. The
+// bookkeeping for the further requests takes pendingBytes of the memory budget.
+const (
+	maxPendingWrites = 8192
+	pendingBytes     = 1024
+)
+
 // awaitQueueSpace waits while too many requests are unanswered. It runs before each request.
 func (r *requestReader) awaitQueueSpace() error {
 	for {
 		r.s.mu.Lock()
-		full := r.s.pending.size >= maxPending
+		r.isQueueLong = r.s.pending.size >= maxPending
+		full := r.s.pending.size >= maxPendingWrites || r.isQueueLong && r.s.pipe.Writers().IsIdle()
 		r.s.reads++
 		r.s.serving = false
 		r.s.up.writesForAcks0 = r.s.up.writesForAcks0 && r.in.HasMore()
@@ -155,6 +167,10 @@ func (r *requestReader) route(request []byte, c *frame.Chunk, cost int64) error 
 	if h.Key == int16(kmsg.Produce) {
 		return r.routeProduce(&h, request, c, cost)
 	}
+	if err := r.awaitTurn(h.Key); err != nil {
+		r.s.memory.Release(cost)
+		return err
+	}
 	p := r.s.newPending(&h)
 	p.handling = handlingFor(h.Key, h.Version)
 	if wire.IsRepeatable(h.Key) {
@@ -166,6 +182,9 @@ func (r *requestReader) route(request []byte, c *frame.Chunk, cost int64) error 
 		}
 		p.keep(request, c, cost)
 		r.forward(p, request)
+		if h.Key == int16(kmsg.ApiVersions) && r.in.Consumed() == int64(len(request)) {
+			r.s.pipe.AskAhead()
+		}
 		return nil
 	}
 	r.forward(p, request)
@@ -225,16 +244,19 @@ func (r *requestReader) setUser(user string) {
 // Nothing is written before flush.
 func (r *requestReader) forward(p *pending, request []byte) {
 	r.s.mu.Lock()
-	if p != nil {
-		r.s.pending.push(p)
-		r.s.up.noteForwarded(p)
-	} else {
-		r.s.up.lastIsAcks0 = true
-		r.s.up.renewal.usesAcks0 = true
-		r.s.up.writesForAcks0 = false
+	defer r.s.mu.Unlock()
+	u := &r.s.up
+	if p == nil {
+		u.lastIsAcks0, u.passesAcks0, u.renewal.usesAcks0, u.writesForAcks0 = true, true, true, false
+		u.unsent = frame.Append(u.unsent, request)
+		return
 	}
-	r.s.up.unsent = frame.Append(r.s.up.unsent, request)
-	r.s.mu.Unlock()
+	r.s.pending.push(p)
+	if u.isDetached && wire.AnyBrokerAnswers(p.key) {
+		u.askElsewhere(p)
+	} else {
+		u.queue(p, p.CorrelationID, request)
+	}
 }
 
 // flush writes what was buffered, in both directions. It runs before the request goroutine
@@ -264,7 +286,7 @@ func (r *requestReader) respond(h *wire.RequestHeader, response kmsg.Response) {
 
 // enqueueAnswered puts p in the queue together with its response.
 func (r *requestReader) enqueueAnswered(p *pending) {
-	p.handling = handleLocal
+	p.IsAnswered = true
 	r.localReady = true
 	r.s.mu.Lock()
 	missed := r.s.push(p)

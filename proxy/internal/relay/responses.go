@@ -19,8 +19,9 @@ import (
 // response goroutine, uses its fields.
 type responseReader struct {
 	s              *Session
-	repairAttempts int   // attempts to repair the upstream connection since its last response
-	held           int64 // memory that buffered responses hold; see waitForRoom
+	done           chan struct{} // closed at its end
+	repairAttempts int           // attempts to repair the upstream connection since its last response
+	held           int64         // memory that buffered responses hold; see waitForRoom
 }
 
 // errPartialResponse ends a session whose client got only a part of a response.
@@ -29,9 +30,9 @@ var errPartialResponse = errors.New("the client got only a part of an answer")
 // read handles the broker's responses until both sides are done. It may use several upstream
 // connections, one after the other.
 func (r *responseReader) read() {
-	defer close(r.s.up.done)
-	for {
-		up := r.s.up.current()
+	defer close(r.done)
+	var goesOn bool
+	for up := r.s.up.current(); ; {
 		f := frame.New(up, math.MaxInt32, 0, r.flushHeld)
 		f.Short = r.tokenAwaited
 		err := r.readFrom(f)
@@ -42,9 +43,11 @@ func (r *responseReader) read() {
 			r.s.halfClose(err)
 			return
 		}
-		repaired := r.repair(up, err)
-		if !repaired {
+		up, goesOn = r.repair(up, err)
+		if !goesOn {
 			r.s.halfClose(err)
+		}
+		if up == nil {
 			return
 		}
 	}
@@ -61,18 +64,20 @@ func (r *responseReader) readFrom(f *frame.Reader) error {
 		if err != nil {
 			return err
 		}
-		p, err := r.matchRequest(f.Word(size))
+		p, isAwaited, err := r.matchRequest(f.Word(size))
 		if err != nil {
 			return err
 		}
 		switch {
-		case p == nil:
+		case !isAwaited:
 			if err := f.Stream(io.Discard, size); err != nil {
 				return err
 			}
 			continue
-		case p.handling == handlePass && size > frame.ReadChunk:
-			err = r.streamResponse(f, size)
+		case p == nil:
+			err = r.writersResponse(f, size)
+		case p.handling == handlePass && size > frame.ReadChunk && r.isNext(p):
+			err = r.streamResponse(f, p, size)
 		case size > maxBufferedResponse:
 			err = &step.ProtocolError{Fault: fmt.Sprintf("the broker announces an answer of %d bytes to %s, but Oncegate has to hold it in memory and accepts at most %d", size, kmsg.NameForKey(p.key), maxBufferedResponse)}
 		default:
@@ -93,42 +98,58 @@ func (r *responseReader) readFrom(f *frame.Reader) error {
 func (r *responseReader) tokenAwaited() bool {
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
-	return r.s.pending.size > 0 && r.s.pending.at(0).handling == handleToken
+	requests := &r.s.up.requests
+	return requests.size > 0 && requests.at(0).p != nil && requests.at(0).p.handling == handleToken
 }
 
-// matchRequest returns the request that the next response belongs to. Responses come in the order of
-// the requests, and the correlation id confirms it. It returns nil for a response to a request with
+// matchRequest returns the request that the next response belongs to, or nil if it is the writer's. Responses come in the
+// order of the requests, and the correlation id confirms it. isAwaited is false for a response to a request with
 // acks=0. Kafka sends no such response, but some other services do.
-func (r *responseReader) matchRequest(correlationID int32) (*pending, error) {
+func (r *responseReader) matchRequest(correlationID int32) (p *pending, isAwaited bool, err error) {
 	r.s.mu.Lock()
-	r.s.responseCount++
-	if r.s.pending.size > 0 && r.s.pending.at(0).handling == handleLocal {
-		// A local response has to go first. The request goroutine may not have written it yet.
-		r.s.mu.Unlock()
-		r.s.out.emitReady()
-		r.s.mu.Lock()
-	}
 	defer r.s.mu.Unlock()
-	if r.s.pending.size == 0 {
+	r.s.responseCount++
+	if r.s.up.requests.size == 0 {
 		if r.s.up.lastIsAcks0 {
-			return nil, nil
+			return nil, false, nil
 		}
-		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, but no request is open", correlationID)}
+		return nil, false, &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, but no request is open", correlationID)}
 	}
-	p := r.s.pending.at(0)
-	if p.correlationID != correlationID && p.handling != handleToken {
-		if p.afterAcks0 {
-			return nil, nil
-		}
-		return nil, &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, but the next answer must be to %d", correlationID, p.correlationID)}
+	switch next := r.s.up.requests.at(0); {
+	case next.correlationID == correlationID, next.p != nil && next.p.handling == handleToken:
+		return next.p, true, nil
+	case next.afterAcks0:
+		return nil, false, nil
+	default:
+		return nil, false, &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, but the next answer must be to %d", correlationID, next.correlationID)}
 	}
-	return p, nil
 }
 
-// afterResponse wakes a renewal that waits for the last response. It reports whether the session is finished.
+// isNext reports whether the client's next response is that to p.
+func (r *responseReader) isNext(p *pending) bool {
+	r.s.out.emitReady()
+	r.s.mu.Lock()
+	defer r.s.mu.Unlock()
+	return r.s.pending.at(0) == p
+}
+
+// writersResponse passes a response to the writer.
+func (r *responseReader) writersResponse(f *frame.Reader, size int) error {
+	if size > maxBufferedResponse {
+		return &step.ProtocolError{Fault: fmt.Sprintf("the broker announces an answer of %d bytes, but Oncegate has to hold it in memory and accepts at most %d", size, maxBufferedResponse)}
+	}
+	response, _, err := f.Whole(size)
+	if err != nil {
+		return err
+	}
+	return r.s.pipe.Writers().HomeAnswered(response[frame.LengthPrefix:])
+}
+
+// afterResponse removes the request, and wakes a renewal that waits for the last response. It reports whether the session is finished.
 func (r *responseReader) afterResponse() bool {
 	r.s.mu.Lock()
 	defer r.s.mu.Unlock()
+	r.s.up.requests.pop()
 	r.s.up.noteQuiet()
 	return r.s.isFinished()
 }
@@ -151,7 +172,11 @@ func (r *responseReader) bufferedResponse(f *frame.Reader, p *pending, size int)
 	r.s.watch.Answer(r.s.cfg.Clock, &p.Request)
 	switch p.handling {
 	case handleProduce:
+		hasStamped := p.HasStamped()
 		response, err = r.s.pipe.Settle(&p.Request, response)
+		if hasStamped { // the pipeline responds, and p may be gone
+			return err
+		}
 	case handleRewrite:
 		response, err = r.s.rewrite(p.key, p.Version, response)
 	case handleInternal:
@@ -165,12 +190,12 @@ func (r *responseReader) bufferedResponse(f *frame.Reader, p *pending, size int)
 	if err != nil {
 		return err
 	}
-	r.s.out.emit(response)
+	r.s.out.emit(p, response)
 	return nil
 }
 
 // streamResponse forwards a large response without holding it in memory.
-func (r *responseReader) streamResponse(f *frame.Reader, size int) error {
+func (r *responseReader) streamResponse(f *frame.Reader, p *pending, size int) error {
 	r.s.out.flushAll()
 	// While this waits for a slow client, nobody notices if the broker closes the connection.
 	r.s.client.Endpoint.Disconnected()
@@ -192,6 +217,6 @@ func (r *responseReader) streamResponse(f *frame.Reader, size int) error {
 		r.s.client.Log().Debug("the client got only a part of a large answer", zap.Error(err))
 		return errPartialResponse
 	}
-	r.s.out.emit(nil)
+	r.s.out.emit(p, nil)
 	return nil
 }

@@ -35,16 +35,17 @@ type Session struct {
 	wake       chan struct{}      // tells the request goroutine to look again at what it waits for
 	unwatch    func()             // stops watching for the end of the client's connection
 
-	pipe   produce.Pipeline
-	reader requestReader
-	up     uplink
-	out    outbox
-	watch  stopwatch.Watch
-	memory intake.Reader
-	pace   intake.Pace
+	pipe     produce.Pipeline
+	reader   requestReader
+	up       uplink
+	out      outbox
+	position position
+	watch    stopwatch.Watch
+	memory   intake.Reader
+	pace     intake.Pace
 
 	mu            sync.Mutex // guards what follows
-	pending       queue
+	pending       queue[*pending]
 	free          []*pending
 	inputDone     bool  // no more requests will come
 	responseCount int64 // number of responses from the broker
@@ -70,8 +71,12 @@ func New(ctx context.Context, cfg *Config, from Accepted) *Session {
 		Host: from.Host, Addr: s.socket.RemoteAddr(), User: login.Certified(s.socket),
 	}
 	s.client.SetName("")
-	s.pipe.Init(cfg.Produce, &s.client, s.rewriteProduced)
+	s.pipe.Init(cfg.Produce, &s.client, conn{s}, s.rewriteProduced)
 	s.up.s, s.up.mu = s, make(chanMutex, 1)
+	s.up.flushSoon = func() {
+		s.up.isFlushDue.Store(false)
+		s.up.flush()
+	}
 	s.out.s, s.out.arrived = s, sync.OnceValue(s.out.lastArrived)
 	r := &s.reader
 	r.s, r.in = s, frame.New(s.socket, cfg.MaxFrame, cfg.FrameTimeout, r.flush)
@@ -128,13 +133,15 @@ func (s *Session) Run() {
 		s.cancel() // before the lock, which a renewal may hold
 	}
 	s.up.mu.Lock()
-	up := s.up.conn
+	done := s.up.done
 	s.up.mu.Unlock()
-	if up != nil {
+	if done != nil {
 		if finished {
 			s.finish()
 		}
-		<-s.up.done
+		<-done
+		<-s.client.Ctx.Done() // a detached session has no response goroutine
+		s.out.flushAll()
 		s.linger()
 	}
 	s.tearDown()
@@ -180,6 +187,7 @@ func (s *Session) tearDown() {
 		s.up.conn.Close()
 		s.client.Endpoint.Disconnected()
 	}
+	s.pipe.Writers().Close()
 	s.mu.Lock()
 	left := make([]*pending, 0, s.pending.size)
 	for s.pending.size > 0 {

@@ -2,6 +2,7 @@ package relay_test
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,10 +21,10 @@ func TestShutdownUnderABacklog(t *testing.T) {
 	const drainTimeout = 20 * time.Second
 	for name, tc := range map[string]struct {
 		perRequest time.Duration
-		joined     bool // otherwise each request has another timeout, and goes by itself
+		joined     bool // otherwise each batch is too large for that
 		all        bool // there is time for the whole backlog
 	}{
-		"there is time for all":       {100 * time.Millisecond, false, true},
+		"there is time for all":       {100 * time.Millisecond, true, true},
 		"there is time for some":      {time.Second, false, false},
 		"only for those in flight":    {3 * time.Second, false, false},
 		"only just for the forwarded": {3900 * time.Millisecond, false, false},
@@ -44,43 +45,46 @@ func TestShutdownUnderABacklog(t *testing.T) {
 				c.Conn.SetDeadline(time.Time{})
 
 				// The client does not know that the broker is slow, and writes all at once.
-				const backlog = 30
+				const backlog, large = 30, 50_000
 				var requests []byte
 				for id := range int32(backlog) {
-					req := ProduceRequest(9, 1, Plain(0, "a", int64(id)))
+					batch := Plain(0, "a", time.Now().UnixMilli())
 					if !tc.joined {
-						req.TimeoutMillis += id
+						batch.Values = strings.Repeat("a", large)
 					}
-					request := wire.AppendRequest(nil, id, c.Name, req)
+					request := wire.AppendRequest(nil, id, c.Name, ProduceRequest(9, 1, batch))
 					requests = append(requests, tap.Prefixed(request)...)
 				}
-				if _, err := c.Conn.Write(requests); err != nil {
-					t.Fatal(err)
-				}
+				go c.Conn.Write(requests)
 				synctest.Wait()
 
 				within, cancel := context.WithTimeout(t.Context(), drainTimeout)
 				defer cancel()
 				ended := make(chan error, 1)
 				go func() { ended <- r.Shutdown(within) }()
-				successes := int64(0)
+				successes, stored := int32(0), int64(0)
 				for {
 					response, err := ReadFrame(c.Conn)
 					if err != nil {
 						break
 					}
-					told, err := DecodeProduce(response, int32(successes))
+					told, err := DecodeProduce(response, successes)
 					if err != nil {
 						t.Fatal(err)
 					}
-					Expect(t, "answer", told, []Answer{{0, 0, successes}})
+					if told[0].Code == wire.NotEnoughReplicas { // it was not sent
+						break
+					}
+					Expect(t, "answer", told, []Answer{{0, 0, stored}})
 					successes++
+					stored += map[bool]int64{true: 1, false: large}[tc.joined]
 				}
+				c.Conn.Close()
 				if err := <-ended; err != nil {
 					t.Error(err)
 				}
 				time.Sleep(time.Minute) // the broker handles what it has got
-				Expect(t, "stored", r.Direct(t).End(0), successes)
+				Expect(t, "stored", r.Direct(t).End(0), stored)
 				Expect(t, "all are answered", successes == backlog, tc.all)
 			})
 		})

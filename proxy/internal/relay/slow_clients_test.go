@@ -110,10 +110,10 @@ func TestOldValueIsNotStoredBehindANewerOne(t *testing.T) {
 	r.Logged(t, "the upstream connection broke")
 	c.Conn.Close()
 	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == 1 })
-	Expect(t, "newer value", newer.Produce(ProduceRequest(9, 1, Plain(0, "b", 3))), []Answer{{0, 0, 1}})
+	Expect(t, "newer value", newer.Produce(ProduceRequest(9, 1, Plain(0, "b", 3)))[0].Code, 0)
 	down.Store(false)
 	r.AwaitSessions(t, 1)
-	Expect(t, "log end", newer.End(0), 2)
+	Expect(t, "log", newer.Values(), "xab")
 }
 
 // gated is a listener whose connections write only while the gate is open.

@@ -36,6 +36,13 @@ type drain struct {
 	responseCount   int64 // the session's responseCount when it began
 }
 
+// hasTimeFor reports whether a response that takes so long will come in time. The broker may become slower. So half
+// of the total time stays in reserve, and twice the expected wait.
+func (d *drain) hasTimeFor(wait, now int64) bool {
+	left := d.deadline - now
+	return now-d.began < left && 2*wait < left
+}
+
 // Stop stops the reader for a shutdown. The session ends at deadline, unless that is zero. From now on, the kernel
 // may buffer a backlog for a slow broker, since messages with acks=0 that Oncegate still holds at exit are lost.
 func (s *Session) Stop(deadline time.Time) {
@@ -59,7 +66,7 @@ func (s *Session) isTooLate() bool {
 		return false
 	}
 	now := s.cfg.Clock.Now()
-	spent, left := now-d.began, d.deadline-now
+	spent := now - d.began
 	s.mu.Lock()
 	usesAcks0 := s.up.renewal.usesAcks0
 	// The response will take as long as the earlier ones took, or as long as the oldest request has waited.
@@ -68,8 +75,7 @@ func (s *Session) isTooLate() bool {
 		wait = max(wait, now-s.pending.at(0).Since)
 	}
 	s.mu.Unlock()
-	// The broker may become slower. So keep half of the total time in reserve, and twice the expected wait.
-	if spent < left && 2*wait < left {
+	if d.hasTimeFor(wait, now) {
 		return false
 	}
 	if usesAcks0 || s.client.Disconnected.Load() || s.hasClosed() {
@@ -117,7 +123,7 @@ func (r *requestReader) tellToStop() {
 	}
 	r.s.mu.Lock()
 	for i := range r.s.pending.size {
-		ok = ok && r.s.pending.at(i).isInternal()
+		ok = ok && (r.s.pending.at(i).isInternal() || r.s.pending.at(i).Acks0)
 	}
 	r.s.mu.Unlock()
 	if ok {

@@ -1,6 +1,8 @@
 package relay
 
 import (
+	"bytes"
+	"errors"
 	"iter"
 	"net"
 	"sync/atomic"
@@ -8,25 +10,36 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
 // uplink is a session's connection to its broker.
 type uplink struct {
 	s        *Session
-	mu       chanMutex // serialises writing, connecting and sending again
-	conn     net.Conn  // nil before the first request; changed under mu and the session's mu
-	done     chan struct{}
-	writing  [][]byte // segments that are being written; swapped with unsent
+	mu       chanMutex     // serialises writing, connecting and sending again
+	conn     net.Conn      // nil before the first request, and while isDetached is set; changed under mu and the session's mu
+	done     chan struct{} // closed when the response goroutine has ended; nil before the first connection
+	writing  [][]byte      // segments that are being written; swapped with unsent
 	writer   frame.Writer
 	wasReset atomic.Bool // a write has found conn reset; the kernel tells that only once
 	gaveUp   atomic.Bool // the broker has been silent for too long; see watchdog.go
 
+	isWriting  atomic.Bool // segments are being written
+	isFlushDue atomic.Bool // a goroutine is about to call flush
+	flushSoon  func()      // that goroutine's function
+
 	// Guarded by the session's mu.
-	unsent      [][]byte // requests that are buffered but not written yet
-	lastIsAcks0 bool     // the last forwarded request gets no response (acks=0)
+	requests    queue[forwarded] // those that wait for a response from this broker, in their order
+	isDetached  bool             // see detach.go
+	elsewhere   int              // how many requests another broker is to answer
+	passesAcks0 bool             // a request without a response was forwarded
+	unsent      [][]byte         // requests that are buffered but not written yet
+	lastIsAcks0 bool             // the last forwarded request gets no response (acks=0)
 	// writesForAcks0 is set while Oncegate checks and writes the batches of a client with acks=0. It then
 	// waits and retries, which that client would not do. It stays set while more requests wait.
 	writesForAcks0 bool
@@ -40,10 +53,19 @@ type chanMutex chan struct{}
 func (m chanMutex) Lock()   { m <- struct{}{} }
 func (m chanMutex) Unlock() { <-m }
 
-// noteForwarded records that p will be written upstream after the earlier requests; the session's mu is held.
-func (u *uplink) noteForwarded(p *pending) {
+// forwarded is a request that the broker is to answer.
+type forwarded struct {
+	p             *pending // nil if it is the writer's
+	correlationID int32
+	afterAcks0    bool // the request before it gets no response (acks=0)
+}
+
+// queue adds a request that will be written upstream after the earlier ones; the session's mu is held.
+func (u *uplink) queue(p *pending, correlationID int32, request []byte) {
 	u.renewal.unwritten++
-	p.afterAcks0, u.lastIsAcks0 = u.lastIsAcks0, false
+	u.requests.push(forwarded{p, correlationID, u.lastIsAcks0})
+	u.lastIsAcks0 = false
+	u.unsent = frame.Append(u.unsent, request)
 }
 
 // flush writes the buffered requests. It does not report a failed write. The response
@@ -51,28 +73,45 @@ func (u *uplink) noteForwarded(p *pending) {
 // are sent again.
 func (u *uplink) flush() {
 	u.s.mu.Lock()
-	nothing := len(u.unsent) == 0
+	nothing := len(u.unsent) == 0 && !u.isWriting.Load() // the caller may release memory that is being written
 	u.s.mu.Unlock()
 	if nothing {
 		return
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
+	if u.conn == nil && !u.hasUnsent() {
+		return
+	}
 	if err := u.connectOnce(); err != nil {
 		return
 	}
-	u.s.mu.Lock()
-	u.s.watch.Forward(u.s.cfg.Clock)
-	segments := u.unsent
-	u.unsent, u.writing = u.writing[:0], segments
-	u.renewal.unwritten = 0
-	u.s.mu.Unlock()
+	segments := u.takeUnsent()
+	defer u.isWriting.Store(false)
 	if _, err := u.writer.Write(u.conn, segments); err != nil {
 		if peer.IsReset(err) { // later writes fail with another error, and must not clear it
 			u.wasReset.Store(true)
 		}
 		u.conn.Close()
 	}
+}
+
+func (u *uplink) hasUnsent() bool {
+	u.s.mu.Lock()
+	defer u.s.mu.Unlock()
+	return len(u.unsent) > 0
+}
+
+// takeUnsent returns the buffered requests, which count as written from now on; mu is held.
+func (u *uplink) takeUnsent() (segments [][]byte) {
+	u.s.mu.Lock()
+	defer u.s.mu.Unlock()
+	u.s.watch.Forward(u.s.cfg.Clock)
+	segments = u.unsent
+	u.unsent, u.writing = u.writing[:0], segments
+	u.renewal.unwritten = 0
+	u.isWriting.Store(true)
+	return segments
 }
 
 // ensureConnected makes sure that there is an upstream connection before a batch is decided on.
@@ -87,13 +126,16 @@ func (u *uplink) ensureConnected() error {
 	return u.connectOnce()
 }
 
-// connectOnce opens the first upstream connection if there is none. If that fails, it ends the
+// connectOnce opens an upstream connection if there is none. If that fails, it ends the
 // session; mu is held.
 func (u *uplink) connectOnce() error {
 	if u.conn != nil {
 		return nil
 	}
 	err := u.connect()
+	if err != nil && u.done != nil {
+		err = u.connectWhileWriting(err)
+	}
 	if err == nil {
 		return nil
 	}
@@ -105,6 +147,11 @@ func (u *uplink) connectOnce() error {
 		}
 		u.s.client.Log().Log(level, "can't connect to the broker; closed the client's connection", zap.Error(err))
 	}
+	if u.done != nil { // the client first gets the responses that it is owed
+		u.s.out.flushAll()
+		u.s.giveUp()
+		return err
+	}
 	// The client gets a reset, as from a broker that is down. After a normal close before the first
 	// response, some clients would report a wrong configuration.
 	peer.Reset(u.s.socket)
@@ -112,7 +159,7 @@ func (u *uplink) connectOnce() error {
 	return err
 }
 
-// connect opens the session's first upstream connection; mu is held.
+// connect opens the session's upstream connection; mu is held.
 func (u *uplink) connect() error {
 	if u.s.client.Ctx.Err() != nil {
 		return u.s.client.Ctx.Err()
@@ -120,19 +167,53 @@ func (u *uplink) connect() error {
 	var up net.Conn
 	var ends time.Time
 	var err error
-	step.OnOwnStack(func() { up, ends, err = u.s.client.Endpoint.Dial(u.s.client.Ctx) })
+	ahead := u.takeAhead()
+	step.OnOwnStack(func() { up, ends, err = u.s.client.Endpoint.DialAhead(u.s.client.Ctx, ahead) })
 	if err != nil {
 		return err
 	}
-	u.s.client.Topics = u.s.cfg.Kafka.Topics()
+	switch {
+	case u.done == nil:
+		u.s.client.Topics = u.s.cfg.Kafka.Topics()
+	case !u.s.client.SameCluster():
+		up.Close()
+		return errOtherCluster
+	}
 	u.s.client.Endpoint.Connected()
 	u.s.mu.Lock()
+	u.isDetached = false
 	u.adopt(up, ends)
 	u.s.mu.Unlock()
 	u.done = make(chan struct{})
-	responses := &responseReader{s: u.s}
+	responses := &responseReader{s: u.s, done: u.done}
 	go responses.read()
 	return nil
+}
+
+var errOtherCluster = errors.New("the broker belongs to another cluster now")
+
+// takeAhead returns the buffered requests if they may be written while connecting, and otherwise nil; mu is held.
+func (u *uplink) takeAhead() []byte {
+	u.s.mu.Lock()
+	areHarmless := u.requests.size > 0 && u.requests.at(0).p.key == int16(kmsg.ApiVersions) && u.anyBrokerAnswers()
+	u.s.mu.Unlock()
+	if !areHarmless {
+		return nil
+	}
+	segments := u.takeUnsent()
+	defer u.isWriting.Store(false)
+	defer clear(segments)
+	return bytes.Join(segments, nil)
+}
+
+// anyBrokerAnswers reports whether it does not matter which broker gets the unanswered requests; the session's mu is held.
+func (u *uplink) anyBrokerAnswers() bool {
+	for i := range u.requests.size {
+		if p := u.requests.at(i).p; p == nil || !wire.AnyBrokerAnswers(p.key) {
+			return false
+		}
+	}
+	return !u.passesAcks0
 }
 
 func (u *uplink) current() net.Conn {
@@ -141,22 +222,13 @@ func (u *uplink) current() net.Conn {
 	return u.conn
 }
 
-// written returns the unanswered requests that were written upstream. Requests that came while
+// written returns the unanswered requests that were written upstream, except the writer's. Requests that came while
 // there was no connection are written later; the session's mu is held.
-func (u *uplink) written() iter.Seq[*pending] {
-	return func(yield func(*pending) bool) {
-		left := -u.renewal.unwritten
-		for i := range u.s.pending.size {
-			if u.s.pending.at(i).handling != handleLocal {
-				left++
-			}
-		}
-		for i := 0; left > 0; i++ {
-			if p := u.s.pending.at(i); p.handling != handleLocal {
-				left--
-				if !yield(p) {
-					return
-				}
+func (u *uplink) written() iter.Seq[forwarded] {
+	return func(yield func(forwarded) bool) {
+		for i := range u.requests.size - u.renewal.unwritten {
+			if f := u.requests.at(i); f.p != nil && !yield(f) {
+				return
 			}
 		}
 	}

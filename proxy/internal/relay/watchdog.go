@@ -6,6 +6,7 @@ package relay
 func (s *Session) Watch(now int64, budgetAwaited, roomAwaited bool) {
 	s.watchBroker(now, budgetAwaited)
 	s.watchClient(now, roomAwaited)
+	s.pipe.Writers().Watch(now)
 	s.pace.Watch(s.socket, now)
 }
 
@@ -32,7 +33,7 @@ func (s *Session) watchBroker(now int64, budgetAwaited bool) {
 	inputDone := s.inputDone
 	blocksOthers := budgetAwaited && silent && s.holdsMemory(limit)
 	isOverdue := ending || (old && (inputDone || s.pending.at(0).answeredAtOnce()))
-	up := s.up.conn
+	up, isDetached := s.up.conn, s.up.isDetached
 	s.mu.Unlock()
 	if !silent {
 		return
@@ -43,9 +44,14 @@ func (s *Session) watchBroker(now int64, budgetAwaited bool) {
 		// A client that reads no responses must not hold memory that others wait for. Closing its
 		// upstream connection doesn't end such a session.
 		s.Kill()
-	case isOverdue && up != nil && (inputDone || blocksOthers || s.client.Disconnected.Load()):
+	case isOverdue && (up != nil || isDetached) && (inputDone || blocksOthers || s.client.Disconnected.Load()):
 		hadGivenUp := s.up.gaveUp.Swap(true)
-		if !hadGivenUp {
+		switch {
+		case hadGivenUp:
+		case isDetached:
+			s.cfg.Stats.GaveUp.Add(1)
+			s.Kill()
+		default:
 			up.Close()
 		}
 	}

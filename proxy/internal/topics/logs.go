@@ -19,10 +19,8 @@ type Log struct {
 	Clock   Clock
 	Hidden  bool // the user is not allowed to read the log
 
-	appends        *appends // nil until a broker reports an append time
-	moving         bool
-	acknowledged   int64  // the offset of the last acknowledged batch
-	acknowledgedAt uint32 // when that was, in seconds on the caller's clock
+	appends *appends // nil until a broker reports an append time
+	moving  bool
 }
 
 // IsMoving reports whether a former leader has refused a batch for the log, and none was stored since. It is no
@@ -31,21 +29,6 @@ func IsMoving(l *Log) bool { return l.moving }
 
 // SetMoving sets the result of IsMoving.
 func SetMoving(l *Log, moving bool) { l.moving = moving }
-
-// NoteAcknowledged records that a broker has appended a batch at an offset. now is in seconds.
-func NoteAcknowledged(l *Log, offset int64, now uint32) {
-	l.acknowledged, l.acknowledgedAt = offset, now
-}
-
-// RecentOffset returns the offset of a batch that was acknowledged in the last seconds, or −1. An older offset would
-// say little about the log's end, since others write there, too.
-func RecentOffset(l *Log, now uint32) int64 {
-	const seconds = 2
-	if now > l.acknowledgedAt+seconds {
-		return -1
-	}
-	return l.acknowledged
-}
 
 // appends holds the append times of the last batches. Older times have to be read from the log.
 type appends struct {
@@ -96,7 +79,7 @@ func (t *Table) WithLog(at Partition, f func(*Log)) {
 		if shard.of == nil || len(shard.of) >= maxLogs {
 			shard.of = make(map[Partition]*Log)
 		}
-		l = &Log{Start: -1, acknowledged: -1}
+		l = &Log{Start: -1}
 		shard.of[at] = l
 	}
 	f(l)

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
@@ -268,7 +269,7 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 			r.Logged(t, "the upstream connection broke")
 			ids = append(ids, c.Send(other))
 			Eventually(t, "Oncegate has read it", func() bool {
-				return r.Sum(func(s *Session) int { return s.Counts().Unsent }) > 0
+				return peer.Unread(r.SessionOf(t, c).Socket) == 0
 			})
 			close(release)
 			listen(way.Addr())

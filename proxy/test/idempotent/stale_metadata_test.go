@@ -6,12 +6,14 @@ import (
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
@@ -87,7 +89,11 @@ func retryWhileTopicIsUnknown(t *testing.T, unknownTo, by string, login, idempot
 	}
 	t.Cleanup(broker.Close)
 	cut, l := NewCutter(t, broker.ListenAddrs()[0]), newLag(broker)
-	r := NewRigBefore(t, broker, []string{cut.Addr})
+	r := NewRigBefore(t, broker, []string{cut.Addr}, func(c *proxy.Config) {
+		if !login && !idempotent { // Oncegate sends the batch again until it gives up
+			c.GiveUp = time.Second
+		}
+	})
 	r.BrokerAddr = r.Addr().String()
 	dial := func() *Client {
 		if login {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
@@ -37,7 +38,9 @@ func TestTopicUnknownForAMoment(t *testing.T) {
 				resp.Topics[0].TopicID = id
 				return resp, nil, true
 			})
-			Expect(t, "refused", send("b", 2)[0].Code, code)
+			if code == wire.TopicAuthorizationFailed { // after the others, Oncegate sends the batch again
+				Expect(t, "refused", send("b", 2)[0].Code, code)
+			}
 			Expect(t, "its retry", send("b", 2), []Answer{{0, 0, 1}})
 			Expect(t, "next", send("c", 3), []Answer{{0, 0, 2}})
 			Expect(t, "log end", c.End(0), 3)
@@ -150,16 +153,20 @@ func TestMissingTopic(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t)
 	c := r.Dial(t)
+	var asked atomic.Int32
+	r.Broker.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
+		asked.Add(1)
+		return nil, nil, false
+	})
 	Expect(t, "an existing topic", c.Produce(ProduceRequest(9, -1, Plain(0, "a", 1)))[0].Code, 0)
 	for i := range 200 {
 		req := ProduceRequest(9, -1, Plain(0, "a", int64(i)))
 		req.Topics[0].Topic = "nowhere"
 		Expect(t, "a missing topic", c.Produce(req)[0].Code, 3)
 	}
-	c.Conn.Close()
-	Eventually(t, "its session has ended", func() bool { return r.Stats().Connections.Load() == 0 })
-	if sizes := r.Producers.Sizes(); len(sizes) != 1 || sizes[0] > 3 {
-		t.Errorf("the free producer ids have lanes for %v partitions", sizes)
+	Expect(t, "open copies", r.OpenCopies(), 0)
+	if n := asked.Load(); n > 2 {
+		t.Errorf("%d producer ids were asked for", n)
 	}
 }
 

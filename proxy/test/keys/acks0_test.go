@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
 )
@@ -192,7 +192,7 @@ func TestClientWithoutAnswersThatIsAheadIsNamed(t *testing.T) {
 	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.KeepControl()
 		if r.Logs.FilterMessageSnippet("sends faster").Len() == 0 {
-			time.Sleep(coalesce.LagNoticeAfter / 20) // the broker is far away
+			time.Sleep(step.LagNoticeAfter / 20) // the broker is far away
 		}
 		return nil, nil, false
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
@@ -59,17 +60,17 @@ func TestKeysSurviveKills(t *testing.T) {
 	Expect(t, "known keys", next.KeyStats().Stored, 7)
 }
 
-// A batch with ids and a later one without are in flight at a kill. Only the second is in the journal. The next process
-// must not store it ahead of the first.
+// A batch with ids is in flight at a kill, and a later one without has arrived. The next process must not store the
+// second ahead of the first.
 func TestBatchWithoutIDsKeepsItsPlaceAfterAKill(t *testing.T) {
 	t.Parallel()
-	first, c, handled := NewUnanswered(t, []bool{false, false}, ByHeader)
+	first, c, handled := NewUnanswered(t, []bool{false}, ByHeader)
 	withID, without := Mixed("a"), Mixed("B")
 	withID.Large, without.Large = true, true
 	c.Send(ProduceRequest(9, 1, withID))
-	Eventually(t, "the first is on its way", func() bool { return first.Stats().Stamped.Load() == 1 })
+	Eventually(t, "the first is on its way", handled)
 	c.Send(ProduceRequest(9, 1, without))
-	Eventually(t, "both are on their way", handled)
+	Eventually(t, "the second has arrived", func() bool { return peer.Unread(first.TheSession(t).Socket) == 0 })
 
 	c = NewJournaled(t, first.Broker, first.Snapshot(t), ByHeader, func(c *proxy.Config) { c.GiveUp = time.Minute }).Dial(t)
 	for offset, retry := range []Batch{withID, without} {

@@ -153,7 +153,7 @@ func TestClientGoesOnAfterGiveUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, leader := newMortalRig(t)
 			c := r.Dial(t)
-			message := func(letter rune) *kmsg.ProduceRequest { return ProduceRequest(9, 1, Plain(0, string(letter), 7)) }
+			message := func(letter rune) *kmsg.ProduceRequest { return ProduceRequest(9, 1, Plain(0, string(letter), Recent)) }
 			storeUnanswered := func(letters string, end int64) {
 				leader.silent.Store(true)
 				for _, letter := range letters {
@@ -165,10 +165,7 @@ func TestClientGoesOnAfterGiveUp(t *testing.T) {
 				s := r.TheSession(t)
 				s.GaveUp.Store(true)
 				s.Upstream().Close()
-				for id := c.Next - 4; id <= c.Next; id++ {
-					Expect(t, "answer", AnswersOf(c.Receive(message('a'), id))[0].Code, wire.RequestTimedOut)
-				}
-				c.Conn.Close()
+				c.MustBeClosed()
 				Eventually(t, "the session has ended", func() bool { return r.Sum(func(*Session) int { return 1 }) == 0 })
 				leader.silent.Store(false)
 			}
@@ -181,8 +178,8 @@ func TestClientGoesOnAfterGiveUp(t *testing.T) {
 				Expect(t, "retry", c.Produce(message(letter)), []Answer{{0, 0, int64(1 + i)}})
 			}
 			Expect(t, "a new message", c.Produce(message('y')), []Answer{{0, 0, 6}})
-			Expect(t, "requests that reached the broker", seen(), len(retries)+1)
-			if n := leader.accepted.Load() - before; n >= 5 { // Oncegate may also connect to get metadata
+			Expect(t, "requests that reached the broker", seen(), 5+1) // those in doubt go first, with their old stamps
+			if n := leader.accepted.Load() - before; n >= 5 {          // Oncegate may also connect to get metadata
 				t.Errorf("%d new connections", n)
 			}
 			storeUnanswered("fghij", 12)

@@ -15,7 +15,7 @@ import (
 )
 
 // Oncegate's user may write to a topic but not read it, and Oncegate is killed with a batch in
-// flight. The client goes on without an error. Only a part of a batch may be stored twice.
+// flight. The client goes on without an error, and nothing is stored twice.
 func TestKilledWithoutTheRightToRead(t *testing.T) {
 	tier.AlsoWithoutRace(t)
 	t.Parallel()
@@ -27,7 +27,7 @@ func TestKilledWithoutTheRightToRead(t *testing.T) {
 		"all":          {false, "ab", 0, 2},
 		"a part":       {false, "b", 1, 2},
 		"all, late":    {true, "ab", 0, 2},
-		"a part, late": {true, "b", 2, 3},
+		"a part, late": {true, "b", 1, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, client, handled := NewUnanswered(t, []bool{true})

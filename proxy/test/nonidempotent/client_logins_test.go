@@ -54,14 +54,13 @@ func TestLostAnswerOfClientsOwnLogin(t *testing.T) {
 }
 
 // A retry may be grouped differently. If it holds only a part of a batch that nobody knows to be
-// stored, Oncegate has to read the log with the client's rights. alice may not read it, so her
-// retry is stored again. Nothing is ever lost.
+// stored, that batch is sent again first. That needs no right to read the log, which alice lacks.
 func TestRegroupedRetryOfClientsOwnLogin(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		user, password, again string
 		end                   int64
-	}{{"alice", "apple", "abc", 3}, {"alice", "apple", "a", 3}, {"root", "cherry", "a", 2}} {
+	}{{"alice", "apple", "abc", 3}, {"alice", "apple", "a", 2}, {"root", "cherry", "a", 2}} {
 		r, cut := PassingRig(t)
 		client := r.As(t, c.user, c.password)
 		cut.NextAnswers(1)

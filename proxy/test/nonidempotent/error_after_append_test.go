@@ -24,16 +24,15 @@ func movedAway(offset int64) Lie {
 	}
 }
 
-// The batch is stored. So no other batch may get its slot, and its retry must not be stored again.
+// The batch is stored. The topic is still the same, so the batch is sent again, and the client gets its offset.
 func TestUnknownTopicAfterTheAppend(t *testing.T) {
 	t.Parallel()
 	r, l := NewLyingRig(t, movedAway(1))
 	c := r.Dial(t)
 	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{}})
 	l.Once()
-	Expect(t, "error", c.Produce(ProduceRequest(9, 1, Plain(0, "bc", 2)))[0].Code, wire.UnknownTopicOrPartition)
+	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "bc", 2))), []Answer{{0, 0, 1}})
 	Expect(t, "another batch", c.Produce(ProduceRequest(9, 1, Plain(0, "de", 2))), []Answer{{0, 0, 3}})
-	Expect(t, "the retry", c.Produce(ProduceRequest(9, 1, Plain(0, "bc", 2))), []Answer{{0, 0, 1}})
 	Expect(t, "log end", c.End(0), 5)
 }
 

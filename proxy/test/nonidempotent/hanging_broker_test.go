@@ -103,7 +103,7 @@ func (l leaving) stored(t *testing.T, h *hanging, resume func(*Session) bool) (t
 		Eventually(t, "the first requests go one by one", func() bool {
 			s.Client().Conn.Lock()
 			defer s.Client().Conn.Unlock()
-			return s.Counts().Queued == min(n+1, producerids.MaxInFlight)
+			return s.Counts().Queued >= min(n+1, producerids.MaxInFlight)
 		})
 	}
 	Eventually(t, "the broker has a batch of each", func() bool { return h.stores.Load() == 2 })

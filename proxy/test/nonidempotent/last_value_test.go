@@ -51,7 +51,8 @@ func replacesValue(t *testing.T, newer func(*Client) *kmsg.ProduceRequest) {
 	Expect(t, "k=1", c.Produce(produceValue(1, "1", -1, 0)), []Answer{{0, 0, 3}})
 }
 
-// The same, but k=2 is in flight when k=1 gets an error, and its success has no offset.
+// k=1 and k=2 are in flight. k=1 is stored and gets an error, and the success of k=2 has no offset. Neither may be stored
+// again.
 func TestValueWithoutAnOffset(t *testing.T) {
 	t.Parallel()
 	var r *Rig
@@ -59,20 +60,21 @@ func TestValueWithoutAnOffset(t *testing.T) {
 	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
 		switch answers.Add(1) {
 		case 1:
-			Eventually(t, "both are in flight", func() bool { return r.InFlight() == 2 })
+			Eventually(t, "both are in flight", func() bool { return r.Stats().Stamped.Load() == 3 })
 			return ErrorInstead(answer, wire.RequestTimedOut), false
 		case 2:
 			return ErrorInstead(answer, wire.DuplicateSequenceNumber), false
 		}
 		return nil, false
 	})
+	c, older, newer := r.Dial(t), produceValues("1"), produceValues("2")
+	c.WarmUp()
 	l.TellProduce(l.F)
-	c, older, newer := r.Dial(t), produceValue(1, "1", -1, 0), produceValue(1, "2", -1, 0)
 	first := c.Send(older)
 	c.Send(newer)
-	Expect(t, "k=1", AnswersOf(c.Receive(older, first))[0].Code, wire.RequestTimedOut)
-	Expect(t, "k=2", AnswersOf(c.Receive(newer, first+1)), []Answer{{0, 0, -1}})
-	Expect(t, "k=1 again", c.Produce(older), []Answer{{0, 0, 2}})
+	Expect(t, "k=1", AnswersOf(c.Receive(older, first)), []Answer{{0, 0, 1}})
+	Expect(t, "k=2", AnswersOf(c.Receive(newer, first+1))[0].Code, 0)
+	Expect(t, "log", c.Values(), "w12")
 }
 
 // A connection has just ended, and it is still being recorded which of its messages may come again.

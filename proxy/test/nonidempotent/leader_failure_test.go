@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
@@ -18,7 +17,7 @@ import (
 
 // A leader dies while it has a client's batch, or the question that Oncegate asks before it.
 // The client has never asked for metadata, or only in a version without topic ids. It waits for
-// wait.Limit, and Oncegate would give up after a minute.
+// wait.Limit, and Oncegate would give up after a minute. A batch goes to the new leader.
 func TestLeaderDies(t *testing.T) {
 	t.Parallel()
 	const old = "old metadata"
@@ -53,9 +52,10 @@ func TestLeaderDies(t *testing.T) {
 			Expect(t, "broker 0 dies", broker.RemoveNode(0), nil)
 			close(dead)
 			if at == kmsg.Produce {
-				Expect(t, "answer", AnswersOf(c.Receive(req, id))[0].Code, wire.NotLeaderOrFollower)
+				Expect(t, "answer", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}})
+			} else {
+				c.MustBeClosed()
 			}
-			c.MustBeClosed()
 		})
 	}
 }

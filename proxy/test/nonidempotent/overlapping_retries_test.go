@@ -28,7 +28,7 @@ func inTurn(r *Rig) (turns chan<- turnOf) {
 				close(turn.held)
 				fake.Hold(r.Broker, turn.may)
 			}
-			return Refusal(req, wire.RequestTimedOut), nil, turn.refused
+			return Refusal(req, InDoubt), nil, turn.refused
 		default:
 			return nil, nil, false
 		}
@@ -42,7 +42,7 @@ func inTurn(r *Rig) (turns chan<- turnOf) {
 // still has to be stored.
 func TestAttemptsAtOneSlot(t *testing.T) {
 	t.Parallel()
-	failed := []Answer{{0, wire.RequestTimedOut, -1}}
+	failed := []Answer{{0, InDoubt, -1}}
 	for name, attempt := range map[string]func(*testing.T, *Rig, chan<- turnOf) (end func()){
 		"with a new record": func(t *testing.T, r *Rig, turns chan<- turnOf) func() {
 			c, req, turn := r.Dial(t), ProduceRequest(9, 1, Plain(0, "abc", 7)), turnOf{true, make(chan struct{}), make(chan struct{})}
@@ -59,7 +59,8 @@ func TestAttemptsAtOneSlot(t *testing.T) {
 			c, turn := r.Dial(t), turnOf{false, make(chan struct{}), make(chan struct{})}
 			turns <- turnOf{refused: true}
 			turns <- turn
-			Expect(t, "on another partition", c.Produce(ProduceRequest(9, 1, Plain(1, "xy", 7)))[0].Code, wire.RequestTimedOut)
+			Expect(t, "on another partition", c.Produce(ProduceRequest(9, 1, Plain(1, "xy", 7)))[0].Code, InDoubt)
+			r.ForgetChains()
 			before := r.Stats().Connections.Load()
 			c.Send(ProduceRequest(9, 1, Plain(0, "ab", 7), Plain(1, "x", 7)))
 			<-turn.held
@@ -75,6 +76,7 @@ func TestAttemptsAtOneSlot(t *testing.T) {
 			turns := inTurn(r)
 			turns <- turnOf{refused: true}
 			Expect(t, "both", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", 7))), failed)
+			r.ForgetChains()
 			end := attempt(t, r, turns)
 			c, other := r.Dial(t), r.Dial(t)
 			turns <- turnOf{refused: true}

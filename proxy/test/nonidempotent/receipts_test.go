@@ -12,27 +12,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tier"
 )
 
-// One partition of a request is a retry of an open copy, and is answered as stored. The broker
-// is silent about the other partition, so the client gets an error for that. The copy has paid
+// One partition of a request is a retry of an open copy, and is answered as stored. The client
+// gets an error for the other partition. The copy has paid
 // for the success: the next equal message must be stored.
 func TestSuccessBesideAnError(t *testing.T) {
 	t.Parallel()
 	InBubble(t, func(t *testing.T, b *Bubble) {
-		r := b.NewRig(func(c *proxy.Config) { c.GiveUp = 500 * time.Millisecond })
+		r := b.NewRig()
 		r.HangUp(t, r.Dial(t), Plain(0, "a", 7))
 		c := r.Dial(t)
-		release := make(chan struct{})
-		r.HoldProduce(release)
+		answerNext(r, InDoubt, func(*kmsg.ProduceResponse) {})
 		req := ProduceRequest(9, 1, Plain(0, "a", 7), Plain(1, "b", 7))
 		id := c.Send(req)
-		r.NeedMemory(t)
-		Expect(t, "retry beside another batch", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}, {1, 7, -1}})
-		close(release)
+		Expect(t, "retry beside another batch", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}, {1, InDoubt, -1}})
 		Expect(t, "another equal message", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "a", 8))), []Answer{{0, 0, 1}})
 	})
 }
@@ -129,8 +125,9 @@ func TestRetryIntoItsSlotIsCounted(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t)
 	c := r.Dial(t)
-	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
-	Expect(t, "original", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 7))), []Answer{{0, 7, -1}})
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
+	Expect(t, "original", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 7))), []Answer{{0, InDoubt, -1}})
+	r.ForgetChains()
 	Expect(t, "retry", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 7))), []Answer{{0, 0, 0}})
-	Expect(t, "counted", r.Stats().Confirmed.Load(), 1)
+	Expect(t, "counted", r.Stats().Duplicates.Load(), 1)
 }

@@ -12,15 +12,11 @@ import (
 	"github.com/oncegate/oncegate/test/tap"
 )
 
-// Two batches are in flight. The broker refuses the first and stores the second, and both answers
-// get lost. Oncegate sends both again, so the first lands behind the second. If they hold values of
-// one key, the log must still end with the second.
+// Two batches are in flight. The first never reaches the broker, the second does, and the connection breaks. The
+// second must not overtake the first.
 func TestFirstValueIsRefusedUnheard(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		keyed bool
-		log   string
-	}{"one key": {true, "bab"}, "no keys": {false, "ba"}} {
+	for name, keyed := range map[string]bool{"one key": true, "no keys": false} {
 		t.Run(name, func(t *testing.T) {
 			broker := fake.Start(t, kfake.SeedTopics(1, Topic))
 			var produces atomic.Int32
@@ -30,8 +26,8 @@ func TestFirstValueIsRefusedUnheard(t *testing.T) {
 					return
 				}
 				switch produces.Add(1) {
-				case 1:
 				case 2:
+				case 3:
 					x.Forward()
 					x.Cut()
 				default:
@@ -41,18 +37,17 @@ func TestFirstValueIsRefusedUnheard(t *testing.T) {
 			r := NewRigBefore(t, broker, []string{addr})
 			r.BrokerAddr = r.Addr().String()
 			write := func(value string) *kmsg.ProduceRequest {
-				b := Plain(0, value, 7)
-				b.Keyed = c.keyed
+				b := Plain(0, value, Recent)
+				b.Keyed = keyed
 				return ProduceRequest(9, 1, b)
 			}
 			client := r.Dial(t)
+			client.WarmUp()
 			first := client.Send(write("a"))
 			client.Send(write("b"))
 			Expect(t, "first", AnswersOf(client.Receive(write("a"), first)), []Answer{{0, 0, 1}})
-			if _, err := ReadFrame(client.Conn); err != nil {
-				Expect(t, "retry", r.Dial(t).Produce(write("b")), []Answer{{0, 0, 2}})
-			}
-			Expect(t, "log", r.Direct(t).Values(), c.log)
+			Expect(t, "second", AnswersOf(client.Receive(write("b"), first+1)), []Answer{{0, 0, 2}})
+			Expect(t, "log", r.Direct(t).Values(), "wab")
 		})
 	}
 }

@@ -3,7 +3,6 @@ package nonidempotent_test
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
@@ -13,9 +12,10 @@ func TestSuccessForARetryIsMissed(t *testing.T) {
 	t.Parallel()
 	for name, values := range map[string]string{"two values": "12", "control: one value": "1"} {
 		t.Run(name, func(t *testing.T) {
-			r, req := ErrorRig(t, 7, true), produceValues(values)
+			r, req := ErrorRig(t, InDoubt, true), produceValues(values)
 			c := r.Dial(t)
-			Expect(t, "answer", c.Produce(req), []Answer{{0, 7, -1}})
+			Expect(t, "answer", c.Produce(req), []Answer{{0, InDoubt, -1}})
+			r.ForgetChains()
 			release := make(chan struct{})
 			held := r.HoldProduce(release)
 			c.Send(req)
@@ -27,10 +27,9 @@ func TestSuccessForARetryIsMissed(t *testing.T) {
 				defer s.OutboxMu.Unlock()
 				close(release)
 				Eventually(t, "the broker has answered", func() bool {
-					conn := s.Client().Conn
-					conn.Lock()
-					defer conn.Unlock()
-					return conn.Queued(0).Batches[0].Disposition == step.Settled
+					s.Client().Conn.Lock()
+					defer s.Client().Conn.Unlock()
+					return s.Pipeline().Writers().IsIdle()
 				})
 				c.Conn.Close()
 				Eventually(t, "the end is noticed", s.Client().Disconnected.Load)

@@ -40,9 +40,9 @@ func TestValuesAreSentAgain(t *testing.T) {
 		"all were stored":                      {rounds: []string{"a! b! c!", "a b c"}, direct: "abcabc", through: "abc"},
 		"all were stored, and one is split":    {rounds: []string{"a! bcd!", "a b cd"}, direct: "abcdabcd", through: "abcd"},
 		"only the first was stored":            {rounds: []string{"a! b?", "a b"}, direct: "aab", through: "ab"},
-		"only the last was stored":             {rounds: []string{"a? b!", "a b"}, direct: "bab", through: "bab"},
+		"only the last was stored":             {rounds: []string{"a? b!", "a b"}, direct: "bab", through: "ab"},
 		"the old value comes last":             {rounds: []string{"a! b!", "b a"}, direct: "abba", through: "aba"},
-		"only the last was stored, old broker": {rounds: []string{"a? b!", "a b"}, direct: "bab", through: "bab", old: true},
+		"only the last was stored, old broker": {rounds: []string{"a? b!", "a b"}, direct: "bab", through: "ab", old: true},
 		"old broker that can't be read":        {rounds: []string{"a?", "ab"}, direct: "ab", through: "ab", old: true, unreadable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -78,7 +78,7 @@ func (s story) play(t *testing.T, through bool) string {
 			x.Forward()
 		}
 		header := append(bytes.Clone(x.Request[4:8]), 0) // the correlation id, and no tags
-		x.Answer(Refusal(produceValues("x"), wire.NotLeaderOrFollower).AppendTo(header))
+		x.Answer(Refusal(produceValues("x"), InDoubt).AppendTo(header))
 	}))
 	r := &Rig{Broker: broker, BrokerAddr: addr}
 	if through {
@@ -86,23 +86,24 @@ func (s story) play(t *testing.T, through bool) string {
 		r.BrokerAddr = r.Addr().String()
 	}
 	c := r.Dial(t)
-	for _, round := range s.rounds {
+	c.WarmUp()
+	for n, round := range s.rounds {
 		batches, code := strings.Fields(round), int16(wire.None)
 		failing.Store(strings.ContainsAny(round, "!?"))
 		first := sendTogether(c, batches)
 		if failing.Load() {
-			Eventually(t, "all are in flight", func() bool { return !through || r.Stats().Stamped.Load() == uint64(c.Next) })
+			Eventually(t, "all are in flight", func() bool { return !through || n > 0 || r.Stats().Stamped.Load() == uint64(c.Next) })
 			for _, b := range batches {
 				stores <- strings.HasSuffix(b, "!")
 			}
-			code = wire.NotLeaderOrFollower
+			code = InDoubt
 		}
 		for i, b := range batches {
 			Expect(t, b, AnswersOf(c.Receive(produceValues(b), first+int32(i)))[0].Code, code)
 		}
 	}
 	unreadable.Store(false)
-	return r.Direct(t).Values()
+	return strings.TrimPrefix(r.Direct(t).Values(), "w")
 }
 
 // sendTogether sends a request for each batch, all in one write. It returns the first
@@ -122,7 +123,7 @@ func sendTogether(c *Client, batches []string) (first int32) {
 
 // produceValues returns a request that writes each letter as a value of one key.
 func produceValues(letters string) *kmsg.ProduceRequest {
-	b := Plain(0, letters, 7)
+	b := Plain(0, letters, Recent)
 	b.Keyed = true
 	return ProduceRequest(9, 1, b)
 }

@@ -34,8 +34,11 @@ func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 		before func(*testing.T, *Rig)
 	}{
 		"left out": {nil, func(t *testing.T, r *Rig) { giveUpOn(r, t, r.Dial(t), writeWords(9, "a c", Recent), false) }},
-		"old slot": {nil, func(t *testing.T, r *Rig) { giveUpOn(r, t, r.Dial(t), writeWords(9, "b d", Recent), true) }},
-		"keys":     {[]func(*proxy.Config){ByContent}, func(t *testing.T, r *Rig) { r.Insist(t, Plain(0, "ac", Recent)) }},
+		"old slot": {nil, func(t *testing.T, r *Rig) {
+			giveUpOn(r, t, r.Dial(t), writeWords(9, "b d", Recent), true)
+			r.ForgetChains()
+		}},
+		"keys": {[]func(*proxy.Config){ByContent}, func(t *testing.T, r *Rig) { r.Insist(t, Plain(0, "ac", Recent)) }},
 		"old slot of keys": {[]func(*proxy.Config){ByContent}, func(t *testing.T, r *Rig) {
 			r.Insist(t, Plain(0, "x", Recent))
 			answerNext(r, wire.RequestTimedOut, func(*kmsg.ProduceResponse) {})
@@ -69,24 +72,25 @@ func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 	}
 }
 
-// Oncegate writes a part of a retry in a request of its own, and the leader has moved. The client
-// learns the new leader, with an address of Oncegate's.
-func TestNewLeaderFromOwnRequest(t *testing.T) {
+// The leader has moved, and the client has a login of its own. So it learns the new leader, with an address of
+// Oncegate's.
+func TestNewLeaderForAClientWithItsOwnLogin(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t)
-	giveUpOn(r, t, r.Dial(t), writeWords(9, "a b", Recent), true)
+	r, _ := PassingRig(t)
+	c := r.As(t, "alice", "apple")
+	c.WarmUp()
 	answerNext(r, wire.NotLeaderOrFollower, func(resp *kmsg.ProduceResponse) {
 		leader := &firstAnswer(resp).CurrentLeader
 		leader.LeaderID, leader.LeaderEpoch = 0, 4
 		resp.Brokers = []kmsg.ProduceResponseBroker{{NodeID: 0, Host: "127.0.0.1", Port: portNumber(t, r.Broker.ListenAddrs()[0])}}
 	})
-	resp := r.Dial(t).Ask(writeWords(10, "a", Recent)).(*kmsg.ProduceResponse)
+	resp := c.Ask(writeWords(10, "a", Recent)).(*kmsg.ProduceResponse)
 	got := firstAnswer(resp)
 	Expect(t, "leader", []any{got.ErrorCode, got.CurrentLeader.LeaderID, got.CurrentLeader.LeaderEpoch}, []any{wire.NotLeaderOrFollower, 0, 4})
 	if len(resp.Brokers) != 1 {
 		t.Fatalf("endpoints: %v", resp.Brokers)
 	}
-	Expect(t, "port", resp.Brokers[0].Port, portNumber(t, r.BrokerAddr))
+	Expect(t, "port", int(resp.Brokers[0].Port), r.PortOf(0))
 }
 
 func portNumber(t *testing.T, addr string) (port int32) {
@@ -112,24 +116,26 @@ func TestRefilledSlotHasNoLogAppendTime(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t)
 	giveUpOn(r, t, r.Dial(t), writeWords(9, "a", Recent), true)
+	r.ForgetChains()
 	answerNext(r, wire.None, func(resp *kmsg.ProduceResponse) {
 		told := firstAnswer(resp)
 		told.BaseOffset, told.LogStartOffset, told.LogAppendTime = 3, 2, Recent
-		told.UnknownTags.Set(7, []byte("new"))
 	})
 	got := firstAnswer(r.Dial(t).Ask(writeWords(9, "a", Recent+1)))
 	Expect(t, "answer", []int64{got.BaseOffset, got.LogStartOffset, got.LogAppendTime}, []int64{3, 2, -1})
-	Expect(t, "unknown tags", got.UnknownTags.Len(), 1)
 }
 
-// Kafka repeats a name that is not UTF-8 with U+FFFD in it. The client gets that answer, and so do the
-// request's other topics.
+// Kafka repeats a name that is not UTF-8 with U+FFFD in it.  The client gets that error, and the
+// request's other topics are stored.
 func TestTopicNameIsNotUTF8(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t)
-	answerNext(r, 3, func(resp *kmsg.ProduceResponse) {
-		resp.Topics = resp.Topics[:2] // the last two are the same topic for Kafka
-		resp.Topics[1].Topic = "a\uFFFDb"
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := Refusal(req, wire.UnknownTopicOrPartition).(*kmsg.ProduceResponse)
+		resp.Topics = resp.Topics[:1] // both are the same topic for Kafka
+		isOdd := resp.Topics[0].Topic != Topic
+		resp.Topics[0].Topic = "a\uFFFDb"
+		return resp, nil, isOdd
 	})
 	c, req := r.Dial(t), writeWords(9, "a", Recent)
 	for _, name := range []string{"a\xffb", "a\xe2\x82b"} {
@@ -138,8 +144,8 @@ func TestTopicNameIsNotUTF8(t *testing.T) {
 		req.Topics = append(req.Topics, topic)
 	}
 	resp := c.Ask(req).(*kmsg.ProduceResponse)
-	Expect(t, "answers", []any{AnswersOf(resp), resp.Topics[1].Topic}, []any{[]Answer{{0, 3, -1}, {0, 3, -1}}, "a\uFFFDb"})
-	Expect(t, "next request", c.Produce(writeWords(9, "a", Recent)), []Answer{{}})
+	Expect(t, "answers", AnswersOf(resp)[:2], []Answer{{}, {0, wire.UnknownTopicOrPartition, -1}})
+	Expect(t, "next request", c.Produce(writeWords(9, "a", Recent)), []Answer{{0, 0, 1}})
 }
 
 // refuseStamps makes the broker answer with an error to each batch for which it is true.
@@ -154,8 +160,8 @@ func refuseStamps(r *Rig, code int16, is func(producerID int64) bool) {
 	})
 }
 
-// The broker refuses a batch because of its stamp. The client gets an error after which it tries again,
-// and its retry is stored.
+// The broker refuses a batch because of its stamp. Oncegate takes another stamp. If none will do, the client gets an
+// error after which it tries again, and its retry is stored.
 func TestErrorsAboutTheStampStayInside(t *testing.T) {
 	t.Parallel()
 	for _, code := range []int16{31, 43, 48, 49, 90, 120} {
@@ -165,8 +171,8 @@ func TestErrorsAboutTheStampStayInside(t *testing.T) {
 				r := NewRig(t)
 				c, req := r.Dial(t), writeWords(9, "a", Recent)
 				if doubt {
-					answerNext(r, wire.RequestTimedOut, func(*kmsg.ProduceResponse) {})
-					Expect(t, "first", c.Produce(req)[0].Code, wire.RequestTimedOut)
+					answerNext(r, InDoubt, func(*kmsg.ProduceResponse) {})
+					Expect(t, "first", c.Produce(req)[0].Code, InDoubt)
 				}
 				var refused atomic.Int64 // the first producer id, plus 1
 				refuseStamps(r, code, func(id int64) bool {
@@ -174,7 +180,9 @@ func TestErrorsAboutTheStampStayInside(t *testing.T) {
 					return code == 31 || code == 43 || refused.Load() == id+1
 				})
 				got := c.Produce(req)[0]
-				Expect(t, "error", got.Code, wire.NotEnoughReplicas)
+				if code == 31 || code == 43 {
+					Expect(t, "error", got.Code, wire.NotEnoughReplicas)
+				}
 				if code == 43 { // the topic is remembered
 					c = r.Dial(t)
 				}

@@ -24,10 +24,10 @@ func TestAnotherClusterAfterARestart(t *testing.T) {
 	blue.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		h, _ := wire.PeekBatch(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
 		stamped <- h.ProducerID
-		return Refusal(req, 7), nil, true
+		return Refusal(req, InDoubt), nil, true
 	})
 	req := ProduceRequest(8, 1, Plain(0, "a", 7))
-	Expect(t, "answer", r.Dial(t).Produce(req), []Answer{{0, 7, -1}})
+	Expect(t, "answer", r.Dial(t).Produce(req), []Answer{{0, InDoubt, -1}})
 	pid := <-stamped
 	for _, c := range []struct {
 		broker      *kfake.Cluster

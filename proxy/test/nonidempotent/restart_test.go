@@ -59,10 +59,10 @@ func TestKilledWithABatchInFlight(t *testing.T) {
 // works if it is killed before it has done so.
 func TestBatchesOfClientsThatAreGone(t *testing.T) {
 	t.Parallel()
-	first, c, handled := NewUnanswered(t, []bool{false, false, false})
+	first, c, handled := NewUnansweredBehind(t, []bool{false, false, false})
 	broker := first.Broker
 	for _, records := range []string{"a", "bc", "d"} {
-		c.Send(ProduceRequest(9, 1, Plain(0, records, 7)))
+		c.Send(ProduceRequest(9, 1, Plain(0, records, Recent)))
 	}
 	Eventually(t, "all are on their way", handled)
 	var refused atomic.Int32
@@ -79,12 +79,12 @@ func TestBatchesOfClientsThatAreGone(t *testing.T) {
 	Eventually(t, "the next process sends them again", func() bool { return refused.Load() > 0 })
 	third := second.Kill(t)
 	ready.Store(true)
-	Expect(t, "a newer message", third.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "x", 20))), []Answer{{0, 0, 4}})
+	Expect(t, "a newer message", third.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "x", 20))), []Answer{{0, 0, 5}})
 	var stored []string
-	for _, r := range third.ReadLog(t, 5) {
+	for _, r := range third.ReadLog(t, 6) {
 		stored = append(stored, string(r.Value))
 	}
-	Expect(t, "log", stored, []string{"a", "b", "c", "d", "x"})
+	Expect(t, "log", stored, []string{"w", "a", "b", "c", "d", "x"})
 }
 
 // The retry was written into the slot of a batch that an earlier process had left. A second
@@ -132,12 +132,12 @@ func TestErrorBesideASuccessOutlivesARestart(t *testing.T) {
 	broker := NewBroker(t)
 	r := NewJournaled(t, broker, t.TempDir())
 	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		resp := Refusal(req, 7).(*kmsg.ProduceResponse)
+		resp := Refusal(req, InDoubt).(*kmsg.ProduceResponse)
 		stored := &resp.Topics[0].Partitions[1]
 		stored.ErrorCode, stored.BaseOffset = 0, 0
 		return resp, nil, true
 	})
-	Expect(t, "answers", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "a", 7), Plain(1, "z", 7))), []Answer{{0, 7, -1}, {1, 0, 0}})
+	Expect(t, "answers", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "a", 7), Plain(1, "z", 7))), []Answer{{0, InDoubt, -1}, {1, 0, 0}})
 	Expect(t, "open copies", r.Kill(t).OpenCopies(), 1)
 }
 
@@ -150,8 +150,9 @@ func TestKilledWhileAPartIsStored(t *testing.T) {
 	broker := NewBroker(t)
 	first := NewJournaled(t, broker, t.TempDir())
 	c := first.Dial(t)
-	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
-	Expect(t, "both", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 7))), []Answer{{0, 7, -1}})
+	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
+	Expect(t, "both", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 7))), []Answer{{0, InDoubt, -1}})
+	first.ForgetChains()
 	release := make(chan struct{})
 	held := first.HoldProduce(release)
 	id := c.Send(ProduceRequest(9, 1, Plain(0, "a", 7)))

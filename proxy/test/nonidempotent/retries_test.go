@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
@@ -249,7 +250,7 @@ func TestRefusedBatchDoesNotBlockOthers(t *testing.T) {
 func TestNothingIsSentAfterAnErrorUntilTheClientRetries(t *testing.T) {
 	t.Parallel()
 	for name, stored := range map[string]bool{"stored all the same": true, "not stored": false} {
-		for _, code := range []int16{6, 7, 20} {
+		for _, code := range []int16{InDoubt, -1} {
 			t.Run(fmt.Sprint(name, " ", code), func(t *testing.T) {
 				InBubble(t, func(t *testing.T, b *Bubble) {
 					r, l := b.NewLyingRig(WithCode(code))
@@ -275,12 +276,12 @@ func TestNothingIsSentAfterAnErrorUntilTheClientRetries(t *testing.T) {
 // one gets an error, too. Every record must be stored once.
 func TestErrorForAPartOfARetry(t *testing.T) {
 	t.Parallel()
-	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false })
+	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, InDoubt), false })
 	c := r.Dial(t)
 	for _, step := range []struct {
 		values string
 		code   int16
-	}{{"ab", 7}, {"a", 7}, {"b", 0}, {"a", 0}} {
+	}{{"ab", InDoubt}, {"a", InDoubt}, {"b", 0}, {"a", 0}} {
 		if step.code != 0 {
 			l.Once()
 		}
@@ -300,11 +301,15 @@ func TestUnknownBatchIsRegrouped(t *testing.T) {
 		"joined": {[]string{"abc"}, []int64{0}},
 		"split":  {[]string{"a", "bc"}, []int64{0, 1}},
 	} {
-		for _, stored := range []bool{true, false} {
-			t.Run(fmt.Sprint(name, " stored=", stored), func(t *testing.T) {
-				r := ErrorRig(t, 7, stored)
+		for way := range 4 {
+			stored, forgets := way&1 != 0, way&2 != 0
+			t.Run(fmt.Sprint(name, " stored=", stored, " chain forgotten=", forgets), func(t *testing.T) {
+				r := ErrorRig(t, InDoubt, stored)
 				client := r.Dial(t)
-				Expect(t, "answer", client.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 7, -1}})
+				Expect(t, "answer", client.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, InDoubt, -1}})
+				if forgets {
+					r.ForgetChains()
+				}
 				for i, again := range c.retries {
 					Expect(t, again, client.Produce(ProduceRequest(9, 1, Plain(0, again, 3))), []Answer{{0, 0, c.offsets[i]}})
 				}
@@ -335,14 +340,18 @@ func TestRefusedCopy(t *testing.T) {
 				return Refusal(req, code), nil, true
 			})
 			cut.NextAnswers(1)
-			Expect(t, "the copy", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2)))[0].Code, code)
-			Expect(t, "retry", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 0, 1}})
+			got := c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2)))
+			if code == wire.NotEnoughReplicas { // Oncegate hides the others
+				Expect(t, "the copy", got[0].Code, code)
+				got = c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2)))
+			}
+			Expect(t, "answer", got, []Answer{{0, 0, 1}})
 			Expect(t, "log end", c.End(0), 3)
 		})
 	}
 }
 
-// The client was answered "timed out", and its connection was closed. Its retry gets the
+// Oncegate has given up, and has closed the client's connection. The retry gets the
 // original's offset.
 func TestGivenUpBatch(t *testing.T) {
 	t.Parallel()
@@ -352,9 +361,9 @@ func TestGivenUpBatch(t *testing.T) {
 		release := make(chan struct{})
 		r.HoldProduce(release)
 		req := ProduceRequest(9, 1, Plain(0, "ab", 7))
-		id := c.Send(req)
+		c.Send(req)
 		r.NeedMemory(t)
-		Expect(t, "answer", AnswersOf(c.Receive(req, id)), []Answer{{0, 7, -1}})
+		c.MustBeClosed()
 		close(release)
 		retry := r.Dial(t)
 		Expect(t, "retry", retry.Produce(ProduceRequest(9, 1, Plain(0, "ab", 9))), []Answer{{0, 0, 0}})
@@ -434,10 +443,11 @@ func TestRaisedAcksHaveTime(t *testing.T) {
 // holds. The records must be stored, and the client must not have to wait.
 func TestLogThatCannotBeRead(t *testing.T) {
 	t.Parallel()
-	r := ErrorRig(t, 7, true)
+	r := ErrorRig(t, InDoubt, true)
 	r.ForbidReading()
 	c := r.Dial(t)
-	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 7, -1}})
+	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, InDoubt, -1}})
+	r.ForgetChains()
 	Expect(t, "a part of it", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 0, 2}})
 	Expect(t, "something else", c.Produce(ProduceRequest(9, 1, Plain(0, "c", 2))), []Answer{{0, 0, 3}})
 	r.Logged(t, "needs READ on the topic")
@@ -448,10 +458,11 @@ func TestLogThatCannotBeRead(t *testing.T) {
 // retriable error, and its records are stored once.
 func TestLogThatIsAwayForAMoment(t *testing.T) {
 	t.Parallel()
-	r := ErrorRig(t, 7, true)
+	r := ErrorRig(t, InDoubt, true)
 	stopFailing := r.FailSearches()
 	c := r.Dial(t)
-	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, 7, -1}})
+	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2))), []Answer{{0, InDoubt, -1}})
+	r.ForgetChains()
 	Expect(t, "a part of it", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 7, -1}})
 	stopFailing()
 	Expect(t, "once more", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 2))), []Answer{{0, 0, 1}})

@@ -23,11 +23,12 @@ import (
 
 // Plan says what Oncegate is configured to do.
 type Plan struct {
-	Stamp     bool          // protect producers without idempotence
-	RaiseAcks bool          // turn their acks=1 into acks=all
-	Rules     []Rule        // the first one that matches a topic applies
-	Window    time.Duration // how long Oncegate remembers ids
-	Room      Room
+	Stamp      bool          // protect producers without idempotence
+	RaiseAcks  bool          // turn their acks=1 into acks=all
+	RaiseAcks0 bool          // and their acks=0, too
+	Rules      []Rule        // the first one that matches a topic applies
+	Window     time.Duration // how long Oncegate remembers ids
+	Room       Room
 
 	Registry *identity.Registry // nil if the settings name none
 	OwnUsers bool               // clients log in to Oncegate
@@ -90,7 +91,7 @@ func (r *Report) Kafka(ctx context.Context, up upstream.Config, plan Plan) {
 		plan.Stamp = c.checkClientLogins(first)
 	}
 	c.checkDeadLetters(ctx, first.addr)
-	r.Producers = promises(*r.Cluster, plan.Stamp, plan.enforces(), c.emulates())
+	r.Producers = promises(*r.Cluster, plan, c.emulates())
 }
 
 // visitAll visits all addresses in parallel. It reuses the visits in before.

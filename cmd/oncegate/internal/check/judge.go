@@ -73,7 +73,8 @@ func (c *checker) emulates() bool {
 }
 
 // promises returns what each kind of producer gets.
-func promises(cluster Cluster, stamp, enforces, emulates bool) []Producer {
+func promises(cluster Cluster, plan Plan, emulates bool) []Producer {
+	stamp, enforces := plan.Stamp, plan.enforces()
 	rarely := ""
 	if emulates {
 		cluster.Idempotence = Yes
@@ -104,6 +105,9 @@ func promises(cluster Cluster, stamp, enforces, emulates bool) []Producer {
 		for _, p := range []*Producer{&with, &transactional} {
 			none(p, "an error: Oncegate's user lacks rights")
 		}
+	}
+	if plan.RaiseAcks0 && without.Promise != "none" {
+		acks0.Promise, acks0.Text = without.Promise, "stored once and in order while a broker fails (RAISE_ACKS=always), but the client learns of no error"
 	}
 	if cluster.Topics != nil && cluster.Topics.MayWrite == 0 && (cluster.Topics.Seen > 0 || cluster.ProducerIDs == No) {
 		for _, p := range []*Producer{&with, &without, &transactional, &acks0} {

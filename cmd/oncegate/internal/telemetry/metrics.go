@@ -269,8 +269,13 @@ var proxyMetrics = []metric{
 		values: single(func(r *reading) uint64 { return r.stats.Reconnects.Load() }),
 	},
 	{
+		name: "upstream_errors_hidden_total", kind: counter,
+		help:   "Errors and broken connections after which Oncegate sent a partition's batches again by itself. Their clients saw only a delay.",
+		values: single(func(r *reading) uint64 { return counts.Of(r.stats).Hidden.Load() }),
+	},
+	{
 		name: "upstream_resends_total", kind: counter,
-		help:   "Requests sent again after a connection to a broker broke.",
+		help:   "Requests sent again after an error or a broken connection.",
 		values: single(func(r *reading) uint64 { return r.stats.Resent.Load() }),
 	},
 	{

@@ -137,9 +137,11 @@ func givenUp(r *rig) {
 	c := r.dial("ledger")
 	r.eventually("a batch is stored", func() bool { return r.produce(c, batch(-1, 0, "a")).Code == 0 })
 	r.hangUp(1000)
-	r.produce(c, batch(-1, 0, "d")) // with a producer id, it would get no answer
+	if _, err := c.Ask(raw.Request(batch(-1, 0, "d"))); err == nil {
+		r.t.Error("the client's connection was not closed")
+	}
 	r.want("oncegate_upstream_gave_up_total", 1)
-	r.want(`oncegate_errors_total{client_id="ledger",code="REQUEST_TIMED_OUT"}`, 1)
+	r.want("oncegate_upstream_errors_hidden_total", 1)
 }
 
 // stamped moves the metrics of producers without a producer id.

@@ -51,7 +51,7 @@ func TestRetryToAnotherPartition(t *testing.T) {
 	b.do(chromedp.Navigate(page))
 	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r := req.ResponseKind().(*kmsg.ProduceResponse)
-		r.Topics = []kmsg.ProduceResponseTopic{{Topic: "payments", Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: wire.RequestTimedOut, BaseOffset: -1}}}}
+		r.Topics = []kmsg.ProduceResponseTopic{{Topic: "payments", Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: wire.NotEnoughReplicasAfterAppend, BaseOffset: -1}}}}
 		return r, nil, true
 	})
 	c, err := raw.Dial(address, time.Minute)

@@ -25,6 +25,7 @@ import (
 type Config struct {
 	*step.Common
 	unstamped notices.Once
+	recent    recentTopics
 }
 
 // HasUnstamped reports whether the brokers have refused a request that stamps need, on any connection.
@@ -48,6 +49,9 @@ type Broker struct {
 	doubts         atomic.Bool               // see Doubt
 	justConfirmed  []string                  // the topics that are confirmed for the current request
 	once           map[string]kafkalog.Await // see Once; by the request's bytes
+	hasAsked       bool                      // one of these two may be set
+	askedAt        step.Mark                 // see NextRequest
+	ahead          func() error              // waits for the response to AskAhead; nil if there is none
 	loginConfirmed bool
 	unstampable    atomic.Bool
 	former         formerLeader
@@ -109,6 +113,7 @@ func (b *Broker) Once(req kmsg.Request) (await kafkalog.Await) {
 	}
 	text := string(wire.AppendRequest(nil, 0, "", req))
 	if b.once[text] == nil {
+		b.noteAsking()
 		b.once[text] = sync.OnceValues(b.postIfOffered(req))
 	}
 	return b.once[text]

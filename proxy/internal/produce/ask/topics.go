@@ -20,9 +20,12 @@ import (
 // with another log. Until a topic is confirmed, only the broker answers retries. missing is set if the broker
 // has just said that it does not know a topic.
 func (b *Broker) ConfirmTopics() (missing bool, _ error) {
-	b.justConfirmed = nil
 	if !b.client.SASLPassthrough.Load() && b.cfg.Cluster.Guarded() {
 		return false, nil
+	}
+	if await := b.ahead; await != nil {
+		b.ahead = nil
+		_ = await() // a topic that is not confirmed is asked for again
 	}
 	last := -1
 	var names []string
@@ -52,6 +55,7 @@ func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 	if len(names) == 0 {
 		return false, nil
 	}
+	b.noteAsking()
 	b.conn.Flush()
 	var err error // it escapes, so it is declared late
 	step.OnOwnStack(func() { err = b.Topics(names...) })
@@ -63,12 +67,25 @@ func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 		return false, err
 	}
 	b.confirm(names)
-	b.justConfirmed = names
+	b.cfg.recent.note(b.client.Digest(), names)
+	b.justConfirmed = append(b.justConfirmed, names...)
 	return false, nil
 }
 
-// NextRequest is called before a request is decided on.
-func (b *Broker) NextRequest() { b.justConfirmed, b.once = nil, nil }
+// NextRequest is called before a request is decided on. If shares is set, the broker's last responses still count for
+// it, provided that it had arrived when they were asked for. So a backlog of retries shares its round trips.
+func (b *Broker) NextRequest(shares bool) {
+	if b.hasAsked && (!shares || b.conn.HasPassed(b.askedAt)) {
+		b.justConfirmed, b.once, b.hasAsked = nil, nil, false
+	}
+}
+
+// noteAsking is called before a question whose response is kept.
+func (b *Broker) noteAsking() {
+	if !b.hasAsked {
+		b.askedAt, b.hasAsked = b.conn.Mark(), true
+	}
+}
 
 // Reconfirm calls Topics for a batch's topic, unless the broker has confirmed it for the current request.
 func (b *Broker) Reconfirm(part *wire.ProducePartition) error {
@@ -81,6 +98,7 @@ func (b *Broker) Reconfirm(part *wire.ProducePartition) error {
 	}
 	await := b.reconfirming[name]
 	if await == nil {
+		b.noteAsking()
 		posted := b.postTopics([]string{name})
 		await = sync.OnceValue(func() error {
 			delete(b.reconfirming, name)
@@ -96,8 +114,8 @@ func (b *Broker) Reconfirm(part *wire.ProducePartition) error {
 	return await()
 }
 
-// DoubtTopics makes Reconfirm ask again. It is called after a wait that may have been long.
-func (b *Broker) DoubtTopics() { b.justConfirmed = nil }
+// DoubtTopics makes Reconfirm and Once ask again. It is called after a wait that may have been long.
+func (b *Broker) DoubtTopics() { b.justConfirmed, b.once = nil, nil }
 
 // IsConfirmed reports whether the broker has confirmed the topic with this handle.
 func (b *Broker) IsConfirmed(topic uint32) bool {
@@ -147,6 +165,11 @@ func (b *Broker) postTopics(names []string) (await func() error) {
 		}
 		return func() error { return err }
 	}
+	return b.postAbout(names)
+}
+
+// postAbout sends the request of postTopics.
+func (b *Broker) postAbout(names []string) (await func() error) {
 	req := upstream.AboutTopics(WithTopicIDs, names)
 	req.IncludeTopicAuthorizedOperations = true
 	posted := b.post(req)

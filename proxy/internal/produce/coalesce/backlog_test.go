@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -15,14 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/identity"
-	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/tap"
 )
 
 func withoutRules(c *proxy.Config) { c.Keys.Rules = nil }
@@ -48,53 +47,47 @@ func TestABacklogWithoutProducerIDsIsJoined(t *testing.T) {
 	Expect(t, "offsets", offsetsOf(r.Dial(t).Burst(mixedSingles(backlog)...)), []int64{0, 1, 2, 4, 5, 6, 7, 8, 10, 11})
 	Expect(t, "requests upstream", r.Produces.Load(), 2)
 	Expect(t, "batches that were written", r.Stats().Stamped.Load(), 10)
-
-	// The retry of a part needs the right to read. A client with five requests in flight never depends on that.
-	r.Produces.Store(0)
-	r.Dial(t).Burst(Singles(1, -1, "m n o p q")...)
-	Expect(t, "requests upstream for five", r.Produces.Load(), 5)
-	Expect(t, "log", r.Values(t), "abcdefghijklmnopq")
+	Expect(t, "log", r.Values(t), "abcdefghijkl")
 }
 
 // Five batches are in flight, and the broker takes its time. What arrives meanwhile goes as one.
 func TestWhatWaitsForASlotIsJoined(t *testing.T) {
 	t.Parallel()
-	r := NewStrictRig(t, 1<<20, withoutRules)
-	c, all, release := r.Dial(t), Singles(1, -1, "a b c d e f g h"), make(chan struct{})
-	r.HoldProduce(release)
-	for i, req := range all[:6] {
-		c.Send(req)
-		Eventually(t, "it is in flight, or waits", func() bool { return r.InFlight() == i+1 || r.TheSession(t).Pipeline().ProducerIDs().Awaits() })
-	}
-	c.Send(all[6])
-	c.Send(all[7])
-	Eventually(t, "the last two have arrived", func() bool {
-		return peer.Unread(r.TheSession(t).Socket) == 2*len(tap.Prefixed(wire.AppendRequest(nil, 0, c.Name, all[7])))
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig()
+		c, all, release := r.Dial(t), Singles(1, -1, "a b c d e f g h"), make(chan struct{})
+		c.WarmUp()
+		r.HoldProduce(release)
+		produces := r.CountProduces()
+		for _, req := range all {
+			c.Send(req)
+			synctest.Wait()
+		}
+		close(release)
+		for i, req := range all {
+			Expect(t, "answer", AnswersOf(c.Receive(req, c.Next-int32(7-i))), []Answer{{0, 0, int64(1 + i)}})
+		}
+		Expect(t, "requests upstream", produces(), 6)
 	})
-	close(release)
-	for i, req := range all {
-		Expect(t, "answer", AnswersOf(c.Receive(req, c.Next-int32(7-i))), []Answer{{0, 0, int64(i)}})
-	}
-	Expect(t, "requests upstream", r.Produces.Load(), 6)
 }
 
 func TestAJoinedBacklogIsAsOneAfterTheOther(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(6) {
-		var results [2]string
+	for seed, maxBytes := range []int{100, 150, 200, 250, 300, 1 << 20} {
 		var produces [2]int32
+		var results [2]string
 		for way := range results {
-			r := NewStrictRig(t, 100+50*int(seed), withoutRules)
+			r := NewStrictRig(t, maxBytes, withoutRules)
 			c := r.Dial(t)
 			var got [][]Answer
-			for some := range slices.Chunk(randomRequests(rand.New(rand.NewPCG(seed, 0)), -1), []int{1, 45}[way]) {
+			for some := range slices.Chunk(randomRequests(rand.New(rand.NewPCG(uint64(seed), 0)), -1), []int{1, 45}[way]) {
 				got = append(got, c.Burst(some...)...)
 			}
 			results[way] = fmt.Sprintln(got, describeLog(r.Rig, t), r.Stats().Stamped.Load(), r.Stats().Duplicates.Load(), r.OpenCopies())
 			produces[way] = r.Produces.Load()
 		}
 		Expect(t, fmt.Sprint("seed ", seed), results[1], results[0])
-		Expect(t, fmt.Sprint("fewer requests upstream: ", produces), seed < 3 || produces[1] < produces[0], true)
+		Expect(t, fmt.Sprint("fewer requests upstream: ", produces), maxBytes < 1<<20 || produces[1] < produces[0], true)
 	}
 }
 
@@ -255,7 +248,7 @@ func TestPartsOfAJoinedBacklogAreStoredOnce(t *testing.T) {
 			var produces atomic.Int32
 			r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
 				if produces.Add(1) == 2 && stored {
-					return ErrorInstead(answer, wire.RequestTimedOut), false
+					return ErrorInstead(answer, InDoubt), false
 				}
 				return nil, false
 			})
@@ -263,13 +256,13 @@ func TestPartsOfAJoinedBacklogAreStoredOnce(t *testing.T) {
 			var seen atomic.Int32
 			r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				if seen.Add(1) == 2 && !stored {
-					return Refusal(req, wire.RequestTimedOut), nil, true
+					return Refusal(req, InDoubt), nil, true
 				}
 				return nil, nil, false
 			})
 			all := Singles(1, -1, backlog+" m n")
 			got := r.Dial(t).Burst(all[:10]...)
-			Expect(t, "the first and the last code", []int16{got[0][0].Code, got[9][0].Code}, []int16{0, wire.RequestTimedOut})
+			Expect(t, "the first and the last code", []int16{got[0][0].Code, got[9][0].Code}, []int16{0, InDoubt})
 			c := r.Dial(t)
 			got = nil
 			for some := range slices.Chunk(all[1:], size) {
@@ -320,10 +313,10 @@ func missAnswers(t *testing.T, received int) *Rig {
 	return r
 }
 
-// Each batch that is sent to a former leader costs a producer id, and leaves a copy in doubt.
+// Each batch with ids that is sent to a former leader costs a producer id, and leaves a copy in doubt.
 func TestNothingMoreIsSentToAFormerLeader(t *testing.T) {
 	t.Parallel()
-	for name, rules := range map[string]func(*proxy.Config){"no rule": withoutRules, "ids": ByHeader} {
+	for name, rules := range map[string]func(*proxy.Config){"ids": ByHeader} {
 		broker := NewBroker(t, kfake.NumBrokers(2))
 		r := NewRigBefore(t, broker, broker.ListenAddrs()[:1], rules)
 		r.BrokerAddr = r.Addr().String()
@@ -355,7 +348,7 @@ func TestAClientThatFallsBehindIsNamed(t *testing.T) {
 	r := NewStrictRig(t, len(all[0].Topics[0].Partitions[0].Records), withoutRules)
 	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 		if len(r.Notices()) == 0 {
-			time.Sleep(coalesce.LagNoticeAfter / 20)
+			time.Sleep(step.LagNoticeAfter / 20)
 		}
 		return nil, nil, false
 	})

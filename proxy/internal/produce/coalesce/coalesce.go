@@ -1,4 +1,4 @@
-// Package coalesce joins the Produce requests of a connection that have had to wait.
+// Package coalesce joins the Produce requests with ids that have had to wait. The writer joins the other batches.
 //
 // Oncegate has only a few batches of a partition in flight, and a request may cost round trips of its own:
 // to the store, for a producer id, or to look up a retry. Some clients send hundreds of requests without
@@ -95,6 +95,10 @@ func (c *Writer) Write(first Request) error {
 		c.lag = lag{}
 		return c.Route(first)
 	}
+	if joining == produce.ByStamp {
+		c.watchLag(blocked, first.WantsResponse)
+		return c.Route(first)
+	}
 	if blocked { // a pause saves only processor time, and must not cost round trips
 		c.paused = 0
 	}
@@ -104,7 +108,7 @@ func (c *Writer) Write(first Request) error {
 	}
 	// After a fault, each slot with ids that was in flight takes round trips of its own. So if joining can keep
 	// up with the client, a partition has only one.
-	oneSlot := joining == produce.ByIDs && c.suitsOneSlot(view)
+	oneSlot := c.suitsOneSlot(view)
 	waited, err := c.Pipe.AwaitEarlierResponses(oneSlot)
 	if err != nil {
 		c.Memory.Release(first.Cost)
@@ -126,14 +130,11 @@ func (c *Writer) Write(first Request) error {
 	// If each request would have to wait for the one before it, joining is always quicker. Otherwise it is
 	// quicker to have several requests in flight.
 	idempotent := view.Partitions[0].Batch.ProducerID >= 0
-	serial := joining == produce.ByIDs && (oneSlot || idempotent || !first.WantsResponse || waited.ForIDs || c.decisionTime >= c.tripLeft/8)
-	switch {
-	case serial, hasWaited && len(first.Frame) <= maxSmall:
+	serial := oneSlot || idempotent || !first.WantsResponse || waited.ForIDs || c.decisionTime >= c.tripLeft/8
+	if serial || hasWaited && len(first.Frame) <= maxSmall {
 		return c.gather(first, idempotent || oneSlot && first.WantsResponse, serial, waited.Full)
-	case joining == produce.ByIDs:
-		return c.routeAlone(first)
 	}
-	return c.Route(first)
+	return c.routeAlone(first)
 }
 
 // suitsOneSlot reports whether batches like those of a request can always be joined, without making their client fall

@@ -1,27 +1,14 @@
 package coalesce
 
 import (
-	"time"
-
 	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
-// LagNoticeAfter is how long a client's requests may wait without a break before Oncegate raises a notice.
-const LagNoticeAfter = 5 * time.Second
-
-// minDelays is how many requests must have been held up by then. One slow response is no backlog.
-const minDelays = 10
-
-var (
-	lagNotice = notices.Notice{
-		What:   "a client sends faster than Oncegate can write for it, and its messages wait longer and longer; each round trip to Kafka or the store takes only so many batches of a partition",
-		Remedy: "if Kafka itself keeps up, use more partitions, or let the client send larger batches (linger.ms, batch.size)",
-	}
-	lagNoticeAcks0 = notices.Notice{
-		What:   "a client with acks=0 sends faster than its ids can be checked; each request takes a round trip, so its messages are stored later and later",
-		Remedy: "let the client send larger batches (linger.ms)",
-	}
-)
+var lagNoticeAcks0 = notices.Notice{
+	What:   "a client with acks=0 sends faster than its ids can be checked; each request takes a round trip, so its messages are stored later and later",
+	Remedy: "let the client send larger batches (linger.ms)",
+}
 
 // lag records how long a client's requests have been waiting without a break.
 type lag struct {
@@ -44,15 +31,15 @@ func (c *Writer) watchLag(blocked, wantsResponse bool) {
 // noteDelay counts a request that has waited for others. It raises a notice if the backlog has lasted long.
 func (c *Writer) noteDelay(wantsResponse bool) {
 	now := c.Client.Common.Clock.Now()
-	if c.lag.since == 0 || now-max(c.lag.since, c.lag.last) > int64(LagNoticeAfter) { // a single hang is no backlog, and neither is a pause
+	if c.lag.since == 0 || now-max(c.lag.since, c.lag.last) > int64(step.LagNoticeAfter) { // a single hang is no backlog, and neither is a pause
 		c.lag = lag{since: now}
 	}
 	c.lag.last = now
 	c.lag.delays++
 	switch {
-	case c.lag.delays < minDelays || now-c.lag.since < int64(LagNoticeAfter):
+	case c.lag.delays < step.MinLagDelays || now-c.lag.since < int64(step.LagNoticeAfter):
 	case wantsResponse:
-		c.Client.NoticeOnce(lagNotice)
+		c.Client.NoticeOnce(step.LagNotice)
 	default:
 		c.Client.NoticeOnce(lagNoticeAcks0)
 	}

@@ -97,7 +97,7 @@ func (w *waiting) chooseBatches(full bool) {
 	for i, joining := range w.joining {
 		b := &w.batches[i]
 		switch {
-		case joining == produce.ByIDs && (w.serial || w.backlog), joining == produce.ByStamp && w.backlog:
+		case joining == produce.ByIDs && (w.serial || w.backlog):
 			b.MaxParts = maxRequests
 		case joining == produce.ByStamp, joining == produce.Never:
 			b.Independent = true
@@ -113,17 +113,17 @@ func (w *waiting) hasBacklog() bool {
 	areMany := len(w.requests) > produce.MaxInFlight
 	counts := make([]int, len(w.places))
 	for i, joining := range w.joining {
-		if joining != produce.ByIDs && joining != produce.ByStamp {
+		if joining != produce.ByIDs {
 			continue
 		}
 		count := &counts[w.batches[i].Place]
 		*count++
 		m, at := w.of(i)
 		part := &m.view.Partitions[at]
-		if areMany && joining == produce.ByIDs || *count > produce.MaxInFlight {
+		if areMany {
 			return true
 		}
-		if *count == 1 && w.Pipe.MayBeRetry(part) && (areMany || !w.Pipe.LacksRead(part)) {
+		if *count == 1 && w.Pipe.MayBeRetry(part) && !w.Pipe.LacksRead(part) {
 			return true
 		}
 	}

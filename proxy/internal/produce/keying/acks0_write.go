@@ -28,6 +28,7 @@ const acks0Timeout = acks0.TimeoutMillis * time.Millisecond
 // attempt makes one attempt for the request in the view, and changes that request. batches holds the state of
 // each of its batches.
 func (w *acks0Writer) attempt(p *step.Request, batches []*acks0Batch) error {
+	w.ask.NextRequest(false)
 	p.AddBatches(w.view)
 	w.current = batches
 	defer w.endAttempt(p)

@@ -107,11 +107,28 @@ func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
 		if i < 0 || resp.ErrorCode != wire.None || resp.BaseOffset < 0 {
 			continue
 		}
-		if rule := p.Batches[i].NoIDs; rule != nil {
-			s.report.countWithoutIDs(&s.sent.Partitions[i], rule, resp.BaseOffset)
-		} else if rule := s.rules.topicRule(resp.Topic, resp.TopicID); rule != nil && rule.Observe {
-			s.report.countObserved(&s.sent.Partitions[i], s.sent.RecordsOf(i), rule, resp.BaseOffset)
+		s.observe(&p.Batches[i], s.sent, i, resp.BaseOffset)
+	}
+}
+
+// ObserveWritten is Observe for the batches of p that the writer has stored. v is the view of p.
+func (s *Step) ObserveWritten(p *step.Request, v *step.View) {
+	if s.cfg.Keys == nil {
+		return
+	}
+	for i := range p.Batches {
+		if b := &p.Batches[i]; b.Disposition == step.Stamped && b.WrittenAt >= 0 {
+			s.observe(b, v, i, b.WrittenAt)
 		}
+	}
+}
+
+func (s *Step) observe(b *step.Batch, v *step.View, i int, offset int64) {
+	part := &v.Partitions[i]
+	if b.NoIDs != nil {
+		s.report.countWithoutIDs(part, b.NoIDs, offset)
+	} else if rule := s.rules.topicRule(part.Topic, part.TopicID); rule != nil && rule.Observe {
+		s.report.countObserved(part, v.RecordsOf(i), rule, offset)
 	}
 }
 

@@ -57,6 +57,7 @@ type Config struct {
 // Step handles the batches of one connection. The goroutine that reads the requests calls Decide. The goroutine that
 // reads the responses calls WriteRivalLetters, Settle and Observe.
 type Step struct {
+	AwaitWriter  func(i int)       // waits for the earlier batches without ids in the partition of batch i; it may be nil
 	LeaderChange leaderchange.Conn // the caller of Init must call its Leave when the connection ends
 
 	cfg    *Config
@@ -319,6 +320,9 @@ func (s *Step) openBatch(p *step.Request, i int, topic string, rule *keyed.Rule)
 	kb, err := s.readIDs(p, i, topic, rule)
 	if kb == nil || err != nil {
 		return nil, err
+	}
+	if s.AwaitWriter != nil {
+		s.AwaitWriter(i)
 	}
 	code, err := s.awaitOrder(i, kb)
 	if code != wire.None {

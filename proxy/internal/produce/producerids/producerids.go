@@ -1,5 +1,5 @@
 // Package producerids gets Oncegate's own producer ids for a connection, and reserves a slot for each batch
-// that needs a stamp.
+// with ids.
 package producerids
 
 import (
@@ -123,20 +123,34 @@ func (s *Producers) add() (err error) {
 
 // newProducer gets a new producer id from the brokers.
 func (s *Producers) newProducer() (*pidpool.Producer, error) {
+	need := s.need() // read first, so that a change during the request makes the producer unusable
+	id, epoch, knownTopic, err := s.Lease()
+	if err != nil {
+		if err != ask.ErrUnstampable && s.client.Ctx.Err() == nil {
+			s.client.Log().Warn("no producer id for a client's batch; the client gets a retriable error", zap.Error(err))
+		}
+		return nil, err
+	}
+	return pidpool.New(id, epoch, &need, knownTopic), nil
+}
+
+// Lease gets a new producer id from the brokers. If the client's own login is used, knownTopic is the handle of a
+// topic that exists now. Otherwise it is 0.
+func (s *Producers) Lease() (id int64, epoch int16, knownTopic uint32, err error) {
 	if s.client.SASLPassthrough.Load() {
-		return s.newPassthroughProducer()
+		return s.leaseWithLogin()
 	}
 	s.conn.Flush()
-	need := s.need() // read first, so that a change during the request makes the producer unusable
-	id, epoch, err := s.cfg.Cluster.LeaseProducerID(s.client.Topics.ClusterID())
-	if errors.Is(err, upstream.ErrOtherCluster) || !s.client.SameCluster() { // the client has to connect again
+	id, epoch, err = s.cfg.Cluster.LeaseProducerID(s.client.Topics.ClusterID())
+	switch {
+	case errors.Is(err, upstream.ErrOtherCluster) || !s.client.SameCluster(): // the client has to connect again
 		s.conn.Kill()
-		return nil, s.client.Ctx.Err()
+		err = s.client.Ctx.Err()
+	case errors.Is(err, upstream.ErrNoProducerIDs):
+		s.ask.NoteUnstampable(err)
+		err = ask.ErrUnstampable
 	}
-	if err != nil {
-		return nil, s.leaseFailed(err)
-	}
-	return pidpool.New(id, epoch, &need, 0), nil
+	return id, epoch, 0, err
 }
 
 // LeaderMoved records that a stamped batch has got NOT_LEADER_OR_FOLLOWER. version is the version of its
@@ -190,41 +204,22 @@ func (s *Producers) leaseAhead(version int16) {
 	}()
 }
 
-// newPassthroughProducer gets a new producer id over the connection of a client that logs in itself.
-func (s *Producers) newPassthroughProducer() (*pidpool.Producer, error) {
+// leaseWithLogin gets a new producer id over the connection of a client that logs in itself.
+func (s *Producers) leaseWithLogin() (id int64, epoch int16, knownTopic uint32, err error) {
 	if err := s.ask.CheckForStamps(); err != nil {
-		return nil, err
+		return 0, 0, 0, err
 	}
-	if s.ask.Unstampable() {
-		return nil, ask.ErrUnstampable
-	}
-	knownTopic := uint32(0)
-	for i := range s.view.Partitions {
+	for i := 0; i < len(s.view.Partitions) && knownTopic == 0; i++ {
 		part := &s.view.Partitions[i]
-		handle := s.client.Topics.Known(part.Topic, part.TopicID)
-		if s.ask.IsConfirmed(handle) {
+		if handle := s.client.Topics.Known(part.Topic, part.TopicID); s.ask.IsConfirmed(handle) {
 			knownTopic = handle
-			break
 		}
 	}
-	if knownTopic == 0 {
-		return nil, ask.ErrUnstampable // the broker doesn't know the topics, and will refuse the batches
+	if s.ask.Unstampable() || knownTopic == 0 { // a broker that doesn't know the topics will refuse the batches
+		return 0, 0, 0, ask.ErrUnstampable
 	}
-	id, epoch, err := s.ask.ProducerID()
-	if err != nil {
-		return nil, err
-	}
-	need := s.need()
-	return pidpool.New(id, epoch, &need, knownTopic), nil
-}
-
-func (s *Producers) leaseFailed(err error) error {
-	if errors.Is(err, upstream.ErrNoProducerIDs) {
-		s.ask.NoteUnstampable(err)
-		return ask.ErrUnstampable
-	}
-	s.client.Log().Warn("no producer id for a client's batch; the client gets a retriable error", zap.Error(err))
-	return err
+	id, epoch, err = s.ask.ProducerID()
+	return id, epoch, knownTopic, err
 }
 
 // Look adds what the producers have stamped to the status page. Any goroutine may call it.

@@ -4,13 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/retries"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
 )
 
 // maxComparedRounds is how many of a connection's first requests are compared with the open copies of other
@@ -41,48 +39,25 @@ func (s *Step) noticeRetries(st *step.Stamp, i int) {
 	}
 }
 
-// watchAcknowledged looks at batch i, which is about to be acknowledged. If acknowledgements are late, it tells the
+// watchAcknowledged looks at a part that is about to be acknowledged. If acknowledgements are late, it tells the
 // user of messages that the client has sent twice meanwhile. Otherwise it sometimes takes a sample.
-func (s *Step) watchAcknowledged(p *step.Request, i int) {
-	if b := &p.Batches[i]; b.Retry || b.LeftOut > 0 || s.client.Disconnected.Load() {
+func (s *Step) watchAcknowledged(part *writer.Part) {
+	p := part.Request
+	if p.Batches[part.Index].LeftOut > 0 || p.Acks0 || s.client.Disconnected.Load() {
 		return
 	}
-	watch, topic := retries.Of(s.cfg.Receipts), p.Stamps[i].Place.Topic
-	now := time.Duration(s.cfg.Clock.Now())
+	watch, now := retries.Of(s.cfg.Receipts), time.Duration(s.cfg.Clock.Now())
 	mustCompare := s.late.NoteResponse(now, now-time.Duration(p.Since))
-	if mustCompare {
-		if n := watch.FindImpatient(&s.late, topic, s.digestsOfSent(p, i)); n > 0 {
-			part := &s.sent.Partitions[i]
-			s.client.CountException(counts.StoppedWaiting, part.Topic, part.TopicID, int32(n))
-		}
+	isSample := !mustCompare && s.sampler.Takes(len(part.Batch), s.cfg.Clock.Seconds()) && len(part.Batch) <= retries.MaxSampleBytes
+	if !mustCompare && !isSample {
 		return
 	}
-	// The batches' average size is known without reading the request, so it decides first.
-	mayBeSample := s.sampler.Takes(len(p.Frame)/len(p.Batches), s.cfg.Clock.Seconds())
-	if !mayBeSample {
-		return
+	digests, _ := s.cfg.Receipts.Digest(part.Batch) // nil if it can't be read
+	if isSample {
+		watch.Sample(part.To.Topic, digests)
+	} else if n := watch.FindImpatient(&s.late, part.To.Topic, digests); n > 0 {
+		s.client.CountException(counts.StoppedWaiting, []byte(part.To.Name), part.To.TopicID, int32(n))
 	}
-	if err := s.sent.ReadOnce(p.Frame); err == nil && len(s.sent.RecordsOf(i)) <= retries.MaxSampleBytes {
-		watch.Sample(topic, s.digestsOfSent(p, i))
-	}
-}
-
-// digestsOfSent returns the digests of the records in batch i of the request that is being settled. It returns nil
-// if the batch can't be read.
-func (s *Step) digestsOfSent(p *step.Request, i int) []stamp.Record {
-	if err := s.sent.ReadOnce(p.Frame); err != nil {
-		return nil
-	}
-	digests, _ := s.cfg.Receipts.Digest(s.sent.RecordsOf(i))
-	return digests
-}
-
-// hadBatch reports whether r shows that a slot was filled before. r is the success for writing some records of
-// batch i into that slot.
-func (s *Step) hadBatch(at stamp.Place, i int, r *kmsg.ProduceResponse) bool {
-	resp := &r.Topics[0].Partitions[0]
-	success := step.Success{Version: r.Version, Code: resp.ErrorCode, LogAppendTime: resp.LogAppendTime, LogStart: resp.LogStartOffset}
-	return s.client.HadBatch(topics.Partition{Topic: at.Topic, Index: at.Partition}, success, s.view.Partitions[i].Batch.MaxTimestamp)
 }
 
 // noteLeftOut records how many records of b are retries, and how many of those belong to the copies in unsure.

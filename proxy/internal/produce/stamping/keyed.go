@@ -21,9 +21,6 @@ func (s *Step) FollowKeyed(p *step.Request) {
 	defer s.conn.Unlock()
 	for i := range p.Stamps {
 		b, st := &p.Batches[i], &p.Stamps[i]
-		if st.IsStampable() && (b.Disposition == step.Keyed || b.Disposition == step.Local && b.Response.ErrorCode != wire.None) {
-			s.noteIDs(st.Place.Topic)
-		}
 		switch {
 		case !st.IsStampable(): // this step has not seen the batch
 		case b.Disposition == step.Keyed:
@@ -39,15 +36,6 @@ func (s *Step) FollowKeyed(p *step.Request) {
 			s.respondShortened(p, i, b.Response.BaseOffset)
 		}
 	}
-}
-
-// noteIDs records that the connection has a batch for a topic that may need a retry, and is not in the journal. After a kill,
-// the next process must not send the connection's later batches ahead of that retry.
-func (s *Step) noteIDs(topic uint32) {
-	if s.topicsWithIDs == nil {
-		s.topicsWithIDs = make(map[uint32]bool)
-	}
-	s.topicsWithIDs[topic] = true
 }
 
 // renumberRecordErrors changes the indexes in an error, so that they refer to the client's batch instead of
@@ -81,7 +69,12 @@ func (s *Step) SettleKeyed(p *step.Request, i int, m produceerr.Meaning) {
 		s.ReadMissed(missed)
 		return
 	}
-	s.acknowledge(p, i, m.Offset)
+	s.acknowledge(st, m.Offset, func() []byte {
+		if err := s.sent.ReadOnce(p.Frame); err != nil {
+			return nil
+		}
+		return s.sent.RecordsOf(i)
+	})
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	if st.Sent {

@@ -42,8 +42,8 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 		// No broker has said that the slot is filled, so the first search that finds nothing is final.
 		// Count all allowed searches as used.
 		st.Copy.Searches = receipts.MaxSearches
-	} else {
-		s.cfg.Receipts.SetNear(st.Copy, st.Near)
+	} else if delivered == 0 {
+		s.cfg.Receipts.SetLocation(st.Copy, st.Location)
 	}
 	batch := p.Records(i)
 	if batch == nil {
@@ -78,10 +78,13 @@ func withoutFirst(batch []byte, n int) []byte {
 	return rest
 }
 
-// Queued is called when p has entered the queue. If the client has closed the connection meanwhile, Queued
-// returns p's open copies. The caller holds the connection's lock.
+// Queued is called when p has entered the queue. It starts the writing of p's batches. If the client has closed the
+// connection meanwhile, Queued returns p's open copies. The caller holds the connection's lock.
 func (s *Step) Queued(p *step.Request) Missed {
 	s.deciding = nil
+	if p.Awaited > 0 {
+		s.write(p)
+	}
 	if s.client.MissesRecorded.Load() {
 		return s.Miss(p, nil)
 	}
@@ -93,7 +96,7 @@ func (s *Step) Fail(p *step.Request) {
 	s.conn.Lock()
 	var missed Missed
 	for i := range p.Stamps {
-		if p.Batches[i].Disposition != step.Local { // Oncegate has answered the others itself
+		if d := p.Batches[i].Disposition; d != step.Local && d != step.Stamped { // the others have responses of their own
 			missed = append(missed, s.missOne(p, i)...)
 		}
 	}
@@ -124,7 +127,7 @@ func (s *Step) Delivered(p *step.Request) {
 	}
 }
 
-// holdClaims remembers that a batch of p has claimed receipts before p is in the queue. So ReturnClaims can
+// holdClaims remembers that a batch of p has claimed receipts before p is in the queue. So ClientGone can
 // give them back. If the client has disconnected already, holdClaims gives them back at once. The caller holds
 // the connection's lock.
 func (s *Step) holdClaims(p *step.Request, st *step.Stamp) {
@@ -134,9 +137,12 @@ func (s *Step) holdClaims(p *step.Request, st *step.Stamp) {
 	}
 }
 
-// ReturnClaims is called when the client has disconnected. It gives back the receipts that the current request
-// has claimed. The caller holds the connection's lock.
-func (s *Step) ReturnClaims() {
+// ClientGone is called when the client has disconnected. It gives back the receipts that the current request
+// has claimed, and tells the writers. The caller holds the connection's lock.
+func (s *Step) ClientGone() {
+	for _, w := range s.set.ClientGone() {
+		s.holdOpen(w)
+	}
 	if s.deciding != nil {
 		for i := range s.deciding.Stamps {
 			s.returnClaims(&s.deciding.Stamps[i])

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/joinplan"
@@ -14,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -22,17 +22,16 @@ type retry struct {
 	index     int // its index in the request
 	digests   []stamp.Record
 	tail      stamp.Tail
-	confirmed bool        // the broker has confirmed that its topic is still the same
-	fillsGap  bool        // its first attempt may not be stored; see mayDrop
-	fills     []slotWrite // its writes into old slots that have no response yet
+	confirmed bool         // the broker has confirmed that its topic is still the same
+	fillsGap  bool         // its first attempt may not be stored; see mayDrop
+	fills     []*slotWrite // its writes into old slots that have no response yet
 	// found holds the copies that were just written or searched for. Without topic ids, a topic that was
 	// created again looks like the old one. So each other copy must first be searched for in the log.
-	found     []*stamp.Copy
-	unsure    []*stamp.Copy // see noteLeftOut
-	throttle  int32
-	logStart  int64  // from the response to a write into an old slot; −1 if there was none
-	readAhead []byte // batches from the log; see Step.readAhead
-	rest      []byte // the batch without its retries; nil if no record or every record is a retry
+	found    []*stamp.Copy
+	unsure   []*stamp.Copy // see noteLeftOut
+	throttle int32
+	logStart int64  // from the response to a write into an old slot; −1 if there was none
+	rest     []byte // the batch without its retries; nil if no record or every record is a retry
 }
 
 // decideRetries decides on the batches of p whose client has open copies, side by side. It returns those that were
@@ -47,9 +46,6 @@ func (s *Step) decideRetries(p *step.Request) (shortened step.Replacements, fail
 		}
 		if err != nil {
 			failure = cmp.Or(failure, s.failBatch(p, i, err))
-		}
-		if r != nil {
-			s.pids.NoteLocalResponse(p, i)
 		}
 	})
 	return shortened, failure
@@ -66,6 +62,10 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 		return nil, nil
 	}
 	// A batch that is never sent must not outdate the values in the copies that the leader's error has just opened.
+	if failure := s.set.Failure(s.taken[i]); failure != nil {
+		p.Batches[i].RespondLocally(s.forClient(*failure, s.taken[i].Target))
+		return nil, nil
+	}
 	if s.ask.HasJustMoved(topics.Partition{Topic: st.Place.Topic, Index: part.Index}) {
 		return nil, sarama.ErrNotLeaderForPartition
 	}
@@ -87,7 +87,7 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 		s.replaceOlder(st.Place, nil)
 		return nil, nil // the batch is too large to decode
 	}
-	return &retry{index: i, digests: digests, logStart: step.UnknownOffset}, nil
+	return &retry{index: i, digests: digests, found: slices.Clone(s.lastChain.found), logStart: step.UnknownOffset}, nil
 }
 
 // decideRetry looks for the records of a batch that are a retry of open copies. If all are, it answers the batch.
@@ -131,7 +131,10 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 		case stamp.Read:
 			err = s.readTail(i, &r.tail, r.digests, v.From)
 		case stamp.Fill:
-			s.fill(p, r, v)
+			s.fill(r, v)
+			if v.Whole {
+				err = s.awaitFills(p, r)
+			}
 		case stamp.Search:
 			err = s.search(r, v.Copy)
 		case stamp.LeaveOut:
@@ -142,7 +145,8 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 				err = s.search(r, unseen[0])
 				continue
 			}
-			noteLeftOut(b, v.Claims, r.unsure)
+			noteLeftOut(b, v.Claims, slices.Concat(r.unsure, s.lastChain.unsure))
+			r.throttle, s.lastChain.throttle = max(r.throttle, s.lastChain.throttle), 0
 			r.rest, err = s.skipClaimed(p, i, v.Claims, r.digests)
 			if b.Disposition == step.Local {
 				b.Response.LogStartOffset = s.logStartOf(r, st.Place)
@@ -186,6 +190,9 @@ func (s *Step) confirm(p *step.Request, r *retry) error {
 		s.AskAhead(p, true)
 	}
 	part := &s.view.Partitions[r.index]
+	if err := s.awaitOlderValues(r); err != nil {
+		return err
+	}
 	err := s.confirmTopic(p, r.index)
 	switch err {
 	case nil:
@@ -200,22 +207,35 @@ func (s *Step) confirm(p *step.Request, r *retry) error {
 	return nil
 }
 
+// awaitOlderValues waits for the connection's earlier batches, if they may have a record key of a retry. The verdict
+// depends on whether such a value is acknowledged.
+func (s *Step) awaitOlderValues(r *retry) error {
+	keys := make(map[uint64]bool)
+	for _, record := range r.digests {
+		keys[record.Key] = record.Key != 0
+	}
+	w := s.taken[r.index]
+	mayHaveKey := hasRecordKey(r.digests) && s.set.HasPart(w, func(part *writer.Part) bool {
+		if part.Request == nil {
+			return false
+		}
+		known := part.Request.Stamps[part.Index].Records
+		return known == nil || slices.ContainsFunc(known, func(record stamp.Record) bool { return keys[record.Key] })
+	})
+	if !mayHaveKey {
+		return nil
+	}
+	s.ask.Tasks.Yield()
+	defer s.ask.DoubtTopics()
+	return s.set.AwaitAnswers(w)
+}
+
 // confirmTopic asks the brokers whether the topic of batch i is still the one that its open
 // copies belong to. If it was deleted and created again, the new topic has no open copies.
-//
-// The response comes after those to the connection's earlier batches. So by then, Oncegate knows whether a
-// newer value of a record key is acknowledged.
 func (s *Step) confirmTopic(p *step.Request, i int) error {
 	part, st := &s.view.Partitions[i], &p.Stamps[i]
 	if err := s.ask.Reconfirm(part); err != nil {
 		return err
-	}
-	if !s.hasTopicID(i) { // Reconfirm may have sent no request, so wait for a round trip here
-		await := s.conn.RoundTrip(kmsg.NewPtrApiVersionsRequest())
-		s.ask.Tasks.Yield()
-		if _, err := await(); err != nil {
-			return err
-		}
 	}
 	st.Place.Topic = s.client.Topics.Handle(part.Topic, part.TopicID)
 	return nil

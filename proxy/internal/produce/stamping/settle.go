@@ -1,82 +1,139 @@
 package stamping
 
 import (
+	"time"
+
 	"go.uber.org/zap"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
-// Settle records the broker's response for a stamped batch. The client knows nothing of sequence numbers. So
-// instead of an error about them, it gets a retriable error.
-func (s *Step) Settle(p *step.Request, i int, resp *wire.ProduceResponsePartition) error {
-	b, st := &p.Batches[i], &p.Stamps[i]
-	receipts := s.cfg.Receipts
-	m := receipts.Meaning(&st.Batch, resp, p.Resent)
-	if m.Outcome != produceerr.Stored {
-		s.settleFailed(p, i, resp, m)
-		return nil
+// Stamped implements writer.Owner. It notes the batch in the journal, before it is sent.
+func (s *Step) Stamped(part *writer.Part) {
+	p := part.Request
+	if p.Acks0 { // its client never retries, so it leaves no receipts
+		return
 	}
-	if p.Resent && m.Offset >= 0 {
-		if err := s.checkResentOrder(p, i, m.Offset); err != nil {
-			return err
+	st := &p.Stamps[part.Index]
+	st.Slot, st.Sent = stamp.Slot(part.Stamp), true
+	st.Location = receipts.Location{Before: part.Before, Near: part.Near}
+	if s.cfg.Journal != nil {
+		// After a kill, the next process may send the batch again only for a client on this machine. Another
+		// client may come back through another Oncegate, and write newer values there.
+		mayResend := s.client.Host == peer.Loopback && !s.client.SASLPassthrough.Load()
+		topic := receipts.Topic{Name: part.To.Name, ID: part.To.TopicID}
+		if topic.ID == [16]byte{} {
+			topic = s.client.Topics.Describe([]byte(topic.Name), topic.ID)
 		}
+		s.cfg.Receipts.Sending(&st.Batch, journal.InChain(part.Before), topic, time.Now().UnixMilli(), mayResend, part.Batch, part.Chunk)
 	}
-	s.watchAcknowledged(p, i)
-	s.acknowledge(p, i, m.Offset)
+	if s.client.MissesRecorded.Load() { // nobody waits for this connection's lock any more
+		s.ReadMissed(s.missOne(p, part.Index))
+	}
+}
+
+// Unstamped implements writer.Owner.
+func (s *Step) Unstamped(part *writer.Part) {
+	if !part.Request.Acks0 {
+		s.cfg.Receipts.Unstamped(&part.Request.Stamps[part.Index].Batch)
+	}
+}
+
+// Settle records the writer's result for a batch, and sets the batch's response.
+func (s *Step) Settle(part *writer.Part) {
+	p, i := part.Request, part.Index
+	b, st := &p.Batches[i], &p.Stamps[i]
+	b.HasLocalResponse, b.Response = true, part.Response
+	if part.Outcome != core.Stored {
+		s.settleFailed(part)
+		return
+	}
+	offset := part.Response.BaseOffset
+	s.watchAcknowledged(part)
+	s.acknowledge(st, offset, func() []byte { return part.Batch })
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	s.recordResponse(p, i, m)
-	if p.Group != nil && st.IsPartial() {
-		s.setPartOffsets(p.Group.Joined[i], st.Claims, m.Offset)
+	s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Stored, offset)
+	if st.Claims == nil {
+		return
 	}
-	if resp.ErrorCode != wire.None || st.IsPartial() {
-		b.ReplaceResponse(wire.None)
-		b.Response.BaseOffset = m.Offset
+	b.Response.BaseOffset = s.offsetOf(st.Claims, offset)
+	if p.Group != nil {
+		s.setPartOffsets(p.Group.Joined[i], st.Claims, offset)
 	}
-	if st.IsPartial() {
-		b.Response.BaseOffset = s.offsetOf(st.Claims, m.Offset)
-	}
-	return nil
 }
 
 // settleFailed does the work of Settle for a batch whose client gets no success.
-func (s *Step) settleFailed(p *step.Request, i int, resp *wire.ProduceResponsePartition, m produceerr.Meaning) {
-	st := &p.Stamps[i]
-	if m.AboutSequences() && !m.Taken {
-		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", resp.ErrorCode), zap.Int64("producer_id", st.Slot.ProducerID))
-	}
-	if s.cfg.Journal != nil && !m.Final() { // after a kill, the later batches must not overtake this one's retry
-		leaveToClient(s.conn, st.Place)
-	}
+func (s *Step) settleFailed(part *writer.Part) {
+	p, i := part.Request, part.Index
+	b, st := &p.Batches[i], &p.Stamps[i]
 	s.conn.Lock()
-	s.recordResponse(p, i, m)
-	missed := s.missOne(p, i)
-	s.conn.Unlock()
-	s.ReadMissed(missed)
-	if m.Cause == produceerr.NoTopic {
-		s.client.TopicUnknown(resp)
+	if st.Claims != nil && b.Response.Details != nil && b.Response.Details.Partition != nil && !part.Together {
+		throttle := b.Response.Details.ThrottleMillis
+		b.Response = wire.Refused(*b.Response.Details.Partition, step.IndexesOf(st.Claims, false))
+		b.Response.Details.ThrottleMillis = throttle
 	}
 	switch {
-	case m.AboutSequences(), m.Outcome == produceerr.Deleted:
-		p.Batches[i].ReplaceResponse(wire.NotEnoughReplicas)
-	case refusesStamps(m.Cause):
-		s.stopStamping(m.Cause, st.Place.Topic)
-		p.Batches[i].ReplaceResponse(wire.NotEnoughReplicas)
+	case !st.Sent:
+	case part.Outcome == core.NotStored:
+		s.cfg.Receipts.Refused(&st.Batch)
+	default:
+		s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Unknown, step.UnknownOffset)
 	}
+	missed := s.missOne(p, i)
+	open := st.Copy
+	s.conn.Unlock()
+	s.ReadMissed(missed)
+	if part.Together && part.Outcome == core.InDoubt && open != nil {
+		s.keepDoubt(st.Place, doubtOf(part, open), time.Now())
+	}
+	b.Response = s.forClient(b.Response, part.To)
 }
 
-// recordResponse passes the meaning of the response for batch i to the sequence counter and the receipts. The
-// caller holds the connection's lock.
-func (s *Step) recordResponse(p *step.Request, i int, m produceerr.Meaning) {
-	st := &p.Stamps[i]
-	p.Batches[i].Disposition = step.Settled
-	st.Reservation.End(m.Producer, st.Copy != nil)
-	s.cfg.Receipts.Settle(&st.Batch, m)
-	s.pids.NoteResponse()
+// forClient learns from an error, and returns what the client gets for it. The client knows nothing of stamps. So
+// instead of an error about them, it gets a retriable error.
+func (s *Step) forClient(a wire.PartitionResponse, to writer.Target) wire.PartitionResponse {
+	switch m := produceerr.OfCode(a.ErrorCode); {
+	case m.Cause == produceerr.NoTopic:
+		s.client.TopicUnknown(&wire.ProduceResponsePartition{Topic: []byte(to.Name)})
+	case m.AboutSequences():
+		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", a.ErrorCode))
+		return step.Failure(wire.NotEnoughReplicas)
+	case refusesStamps(m.Cause):
+		s.stopStamping(m.Cause, to.Topic)
+		return step.Failure(wire.NotEnoughReplicas)
+	}
+	if a.Details != nil && a.Details.Brokers != nil {
+		a.Details = s.withOwnAddresses(*a.Details)
+	}
+	return a
+}
+
+// withOwnAddresses replaces the brokers' addresses in the details of an error, or else removes them.
+func (s *Step) withOwnAddresses(d wire.Details) *wire.Details {
+	const withAddresses = 10 // the version of Produce
+	response := wire.AppendResponse(make([]byte, frame.LengthPrefix), 0, &kmsg.ProduceResponse{Version: withAddresses, Brokers: d.Brokers})
+	d.Brokers = nil
+	response, err := s.Rewrite(withAddresses, response)
+	if err != nil {
+		return &d
+	}
+	if resp, err := wire.DecodeResponse(int16(kmsg.Produce), withAddresses, response[frame.LengthPrefix:]); err == nil {
+		d.Brokers = resp.(*kmsg.ProduceResponse).Brokers
+	}
+	return &d
 }
 
 // refusesStamps reports whether an error may mean that the broker accepts no stamped batch, whatever its
@@ -99,10 +156,4 @@ func (s *Step) stopStamping(cause produceerr.Cause, topic uint32) {
 			Topic:  s.client.Topics.NameOf(topic),
 		})
 	}
-}
-
-// Lost records that a stamped batch gets no response. The caller holds the connection's lock.
-func (s *Step) Lost(st *step.Stamp) {
-	st.Reservation.RetireProducerID()
-	s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Unknown, step.UnknownOffset)
 }

@@ -1,84 +1,103 @@
 package stamping
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
-// slotWrite is a write of some records into an old slot. It has no response yet.
+// A retry can come when the bytes of its first attempt are gone, or too old to be sent unasked. Then the writer puts the
+// retry's own records into the slot of that attempt.
+
+// slotWrite is a write of some records into an old slot.
 type slotWrite struct {
 	verdict stamp.Verdict
-	await   func() (*kmsg.ProduceResponse, error)
+	result  writer.Result
+	err     error
 }
 
-// fill carries out a Fill verdict: it writes a retry into the slot of its first attempt. If the verdict is
-// Whole, the batch goes with the client's request. Otherwise fill sends a separate request, and does not wait
-// for the response.
-func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
-	b, st := s.view.RecordsOf(r.index), &p.Stamps[r.index]
-	if v.Whole {
-		wire.StampBatch(b, v.Copy.Slot.ProducerID, v.Copy.Slot.Epoch, v.Copy.Slot.First)
-		s.conn.Lock()
-		st.Refill(v)
-		s.holdClaims(p, st)
-		s.conn.Unlock()
-		p.Batches[r.index].Disposition, p.Batches[r.index].Retry = step.Stamped, true
+// fill carries out a Fill verdict. It does not wait for the result.
+func (s *Step) fill(r *retry, v stamp.Verdict) {
+	if v.Whole { // the next verdict claims the receipts again
+		s.cfg.Receipts.Undo(v.Claims, nil)
+	}
+	f := &slotWrite{verdict: v}
+	r.fills = append(r.fills, f)
+	some, err := records.ForSlot(s.view.RecordsOf(r.index), v)
+	if err != nil {
+		f.err = err
 		return
 	}
-	some, err := records.ForSlot(b, v)
-	await := func() (*kmsg.ProduceResponse, error) { return nil, err }
-	if err == nil {
-		await = s.ask.Produce(r.index, some)
-	}
-	r.fills = append(r.fills, slotWrite{v, await})
+	s.conn.Lock()
+	s.set.Add(s.taken[r.index], &writer.Part{
+		Batch: some, Origin: core.Refill, Stamp: core.Stamp(v.Copy.Slot), Acks: -1, TimeoutMillis: step.RaisedTimeout,
+		Done: func(part *writer.Part) { f.result = part.Result },
+	})
+	s.set.Send()
+	s.deliver()
 }
 
-// awaitFills waits for the responses to a batch's writes into old slots, and passes them to the core. If the broker
+// deliver releases the connection's lock after parts were added.
+func (s *Step) deliver() {
+	if s.set.Deliver() {
+		s.conn.FlushResponses()
+	}
+}
+
+// awaitFills waits for the results of a batch's writes into old slots, and passes them to the core. If the broker
 // refuses a write, the batch gets that error.
 func (s *Step) awaitFills(p *step.Request, r *retry) (failure error) {
-	b, at := &p.Batches[r.index], p.Stamps[r.index].Place
-	s.readAhead(r)
+	b, w := &p.Batches[r.index], s.taken[r.index]
+	s.ask.Tasks.Yield()
+	ended := s.set.AwaitAnswers(w)
 	for _, f := range r.fills {
-		var resp *kmsg.ProduceResponse
-		stored, code, err := s.cfg.Receipts.Fill(f.verdict, nil, func([]byte) (_ *kmsg.ProduceResponseTopicPartition, err error) {
-			resp, err = f.await()
-			if err != nil {
+		var a wire.PartitionResponse
+		stored, code, err := s.cfg.Receipts.Fill(f.verdict, nil, func([]byte) (*kmsg.ProduceResponseTopicPartition, error) {
+			if err := cmp.Or(ended, f.err); err != nil {
 				return nil, err
 			}
-			return &resp.Topics[0].Partitions[0], nil
+			a = f.result.Response
+			return &kmsg.ProduceResponseTopicPartition{ErrorCode: a.ErrorCode, BaseOffset: a.BaseOffset, LogStartOffset: a.LogStartOffset}, nil
 		})
-		cause := produceerr.OfCode(code).Cause
 		switch {
 		case err != nil:
 			failure = err
-			continue
 		case b.Disposition == step.Local: // an earlier write of this batch was refused
-		case refusesStamps(cause):
-			s.stopStamping(cause, at.Topic)
-			b.RespondLocally(step.Failure(wire.NotEnoughReplicas))
 		case code != wire.None:
-			b.RespondLocally(refusedInSlot(resp, f.verdict.Claims))
+			b.RespondLocally(s.forClient(refusedInSlot(a, f.verdict.Claims), w.Target))
 		case stored:
-			r.found, r.logStart = append(r.found, f.verdict.Copy), resp.Topics[0].Partitions[0].LogStartOffset
-			if !s.hadBatch(at, r.index, resp) {
+			r.found, r.logStart = append(r.found, f.verdict.Copy), a.LogStartOffset
+			if !s.hadBatch(w.Target, a, s.view.Partitions[r.index].Batch.MaxTimestamp) {
 				r.unsure = append(r.unsure, f.verdict.Copy)
 			}
 		}
-		r.throttle = max(r.throttle, resp.ThrottleMillis)
+		if a.Details != nil {
+			r.throttle = max(r.throttle, a.Details.ThrottleMillis)
+		}
 	}
 	r.fills = nil
 	return failure
 }
 
+// hadBatch reports whether a success shows that its slot was filled before. newest is the batch's newest timestamp.
+func (s *Step) hadBatch(to writer.Target, a wire.PartitionResponse, newest int64) bool {
+	return s.client.HadBatch(to.Partition, step.Success{Version: to.Version, Code: a.ErrorCode, LogAppendTime: a.LogAppendTime, LogStart: a.LogStartOffset}, newest)
+}
+
 // refusedInSlot returns the response for a client's batch after the broker has refused to write some of its
 // records into an old slot.
-func refusedInSlot(r *kmsg.ProduceResponse, claims []stamp.Claim) wire.PartitionResponse {
-	a := wire.Refused(r.Topics[0].Partitions[0], step.IndexesOf(claims, true))
-	a.Details.Brokers, a.Details.ThrottleMillis = r.Brokers, r.ThrottleMillis
-	return a
+func refusedInSlot(a wire.PartitionResponse, claims []stamp.Claim) wire.PartitionResponse {
+	if a.Details == nil {
+		return a
+	}
+	renumbered := wire.Refused(*a.Details.Partition, step.IndexesOf(claims, true))
+	renumbered.Details.Brokers, renumbered.Details.ThrottleMillis = a.Details.Brokers, a.Details.ThrottleMillis
+	return renumbered
 }

@@ -1,20 +1,24 @@
-// Package stamping is the step for batches without a producer id. It gives them one of Oncegate's producer
-// ids. If a client has missed a response and sends its records again, the step leaves out those that are
-// stored already. The core that decides is dedup/stamp.
+// Package stamping is the step for batches without a producer id. It hands them to the writer, which gives them one of
+// Oncegate's producer ids. If a client has missed a response and sends its records again, the step leaves out those that
+// are stored already. The core that decides is dedup/stamp.
 //
-// A request passes LeaveOutRetries (retry.go), and then Stamp. Settle handles the broker's response
-// (settle.go). If the client gets no success, Miss makes receipts for its batches (missed.go).
+// A request passes LeaveOutRetries (retry.go), and then Take. Settle handles the writer's result (settle.go). If the
+// client gets no success, Miss makes receipts for its batches (missed.go). Those in doubt are finished when the client
+// comes back (doubts.go), or by the next process (recover.go).
 package stamping
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"github.com/IBM/sarama"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/retries"
@@ -24,6 +28,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
 	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
@@ -35,19 +40,28 @@ type Config struct {
 	Journal  *journal.Journal // nil for none
 	Writers  *writers.Table
 	Ends     *peer.Watch
+	Doubts   *Doubts
 }
 
 // Step handles the batches of one connection.
 type Step struct {
+	// Rewrite replaces the brokers' addresses in a Produce response.
+	Rewrite func(version int16, response []byte) ([]byte, error)
+
 	cfg    *Config
 	client *step.Client
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
-	sent   *step.View // the request that is being settled; it is read when needed
+	sent   *step.View // the request with ids that is being settled; it is read when needed
 	ask    *ask.Broker
 	pids   *producerids.Producers
+	set    *writer.Set
 
-	writer     *writers.Writer // the client that the connection belongs to; nil before its first request
+	lastChain finishedChains
+	taken     []*writer.Writer     // for each batch of the request that is being decided on; nil if Take has not taken it
+	held      map[stamp.Place]bool // where this connection is listed in Config.Doubts; guarded by its lock
+
+	identity   *writers.Writer // the client that the connection belongs to; nil before its first request
 	lastCheck  disconnectCheck // see checkNotOvertaken
 	soleWriter soleWriter      // the last partition for which registerWrite has found no other connection
 	askedAhead bool            // AskAhead was called for all batches of this request
@@ -58,20 +72,17 @@ type Step struct {
 
 	openedByDisconnect map[*stamp.Copy]bool // see isOpenedByDisconnect; guarded by conn's lock
 
-	topicsWithIDs map[uint32]bool // by their handles; see noteIDs
-
 	deciding *step.Request // the request that has claimed receipts, and is not queued yet; guarded by conn's lock
 
-	// Used by the goroutine that reads the responses.
-	resent  []resentBatch // see checkResentOrder
-	late    retries.Late  // see watchAcknowledged
+	// Used by Settle.
+	late    retries.Late // see watchAcknowledged
 	sampler retries.Sampler
 }
 
 // Init prepares s for a client.
-func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, broker *ask.Broker, ids *producerids.Producers) {
+func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, broker *ask.Broker, ids *producerids.Producers, set *writer.Set) {
 	s.cfg, s.client, s.conn, s.view, s.sent, s.ask = cfg, client, client.Conn, view, sent, broker
-	s.pids = ids
+	s.pids, s.set = ids, set
 }
 
 // stampable reports whether batch i is undecided, has no producer id, and can get one.
@@ -83,7 +94,8 @@ func (s *Step) stampable(p *step.Request, i int) bool {
 	if part.Batch.ProducerID >= 0 || part.Batch.Control() || part.Batch.Transactional() {
 		return false
 	}
-	return !s.client.Topics.RefusesStamps(part)
+	// Kafka has no topic whose name is not UTF-8, and its response would not repeat the name.
+	return utf8.Valid(part.Topic) && !s.client.Topics.RefusesStamps(part)
 }
 
 // NeedsStamps reports whether stamping is on, and p has a batch that can get a stamp.
@@ -111,20 +123,29 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 	}
 	p.EnsureStamps()
 	s.findPlaces(p)
-	if err := s.checkNotOvertaken(p); err != nil {
+	others, err := s.checkNotOvertaken(p)
+	if err != nil {
 		return err
 	}
-	if !s.mayHaveRetries(p) {
+	mayHaveRetries := s.mayHaveRetries(p)
+	if len(others) == 0 && !mayHaveRetries && s.cfg.Doubts.IsEmpty() {
 		return nil
 	}
 	// Get a producer id before anything is changed. If there is none, the request is forwarded unchanged.
-	err := s.pids.Ensure()
-	switch {
-	case err == ask.ErrUnstampable:
-		s.leaveUnstamped(p)
+	if isOpen, err := s.openWriters(p); !isOpen {
+		return err
+	}
+	for _, o := range others {
+		s.set.Hold(s.taken[o.batch], o.set)
+	}
+	if err := s.finishDoubts(p); err != nil {
+		return err
+	}
+	if p.Acks0 { // its client never retries
+		for i := range p.Batches {
+			s.replaceValues(i)
+		}
 		return nil
-	case err != nil:
-		return s.failRetriably(p, err)
 	}
 	shortened, err := s.decideRetries(p)
 	if err != nil {
@@ -146,45 +167,90 @@ func (s *Step) mayHaveRetries(p *step.Request) bool {
 	return false
 }
 
-// Stamp writes a stamp into each batch that has passed LeaveOutRetries and is still undecided.
-func (s *Step) Stamp(p *step.Request) error {
+// Take gives the writer each batch that has passed LeaveOutRetries and is still undecided. They reach it in Queued.
+func (s *Step) Take(p *step.Request) error {
 	if !s.hasUnstamped(p) {
 		return nil
 	}
-	// A topic may have got another handle while an earlier step was waiting.
-	if s.handlesVersion != s.client.Topics.Version() {
-		s.findPlaces(p)
+	if isOpen, err := s.openWriters(p); !isOpen {
+		return err
 	}
-	err := s.pids.Ensure()
-	switch {
-	case err == ask.ErrUnstampable && !s.hasRetries(p):
-		s.leaveUnstamped(p)
-		return nil
-	case err != nil:
-		return s.failRetriably(p, err)
-	}
-	if s.handlesVersion != s.client.Topics.Version() {
-		s.findPlaces(p)
-		if err := s.pids.Ensure(); err != nil {
-			return s.failRetriably(p, err)
+	for i := range p.Batches {
+		if s.stampable(p, i) {
+			s.noticeRetries(&p.Stamps[i], i)
+			p.Batches[i].Disposition = step.Stamped
 		}
 	}
-	for i := range s.view.Partitions {
+	if s.client.Disconnected.Load() { // that may have taken a while, so the client's retry may have come meanwhile
+		_, err := s.checkNotOvertaken(p)
+		return err
+	}
+	return nil
+}
+
+// openWriters sets taken. If it returns false, the batches are left unstamped, or have got an error.
+func (s *Step) openWriters(p *step.Request) (isOpen bool, err error) {
+	for {
+		// A topic may have got another handle while a step was waiting.
+		if s.handlesVersion != s.client.Topics.Version() {
+			s.findPlaces(p)
+		}
+		err = s.tryOpenWriters(p)
+		switch {
+		case err == ask.ErrUnstampable && !s.hasRetries(p):
+			s.leaveUnstamped(p)
+			return false, nil
+		case err != nil:
+			return false, s.failRetriably(p, err)
+		case s.handlesVersion == s.client.Topics.Version():
+			return true, nil
+		}
+	}
+}
+
+func (s *Step) tryOpenWriters(p *step.Request) error {
+	clear(s.taken)
+	s.taken = s.taken[:0]
+	for i := range p.Batches {
+		s.taken = append(s.taken, nil)
 		if !s.stampable(p, i) {
 			continue
 		}
-		err := s.stamp(p, i)
-		if err == sarama.ErrNotLeaderForPartition { // that says nothing about the other batches
-			err = s.failBatch(p, i, err)
+		part := &s.view.Partitions[i]
+		at := topics.Partition{Topic: p.Stamps[i].Place.Topic, Index: part.Index}
+		w := s.set.Find(at)
+		if s.set.NeedsProducer(w) {
+			if err := s.set.EnsureProducer(s.ask.Confirmed(), s.lease); err != nil {
+				return err
+			}
 		}
-		if err != nil {
-			return s.failRetriably(p, err)
+		if w == nil || w.Version != p.Version || w.Name == "" || w.TopicID == [16]byte{} {
+			topic := s.client.Topics.Describe(part.Topic, part.TopicID)
+			w = s.set.Open(writer.Target{Partition: at, Name: topic.Name, TopicID: topic.ID, Version: p.Version}, s.handlesVersion)
 		}
-	}
-	if s.client.Disconnected.Load() { // stamping may have taken a while, so the client's retry may have come meanwhile
-		return s.checkNotOvertaken(p)
+		s.taken[i] = w
 	}
 	return nil
+}
+
+// lease gets a producer id. It waits for one as long as the client does, since an error would let newer batches
+// overtake this one. After GiveUp, it closes the connection, as Kafka would.
+func (s *Step) lease() (l writer.Lease, err error) {
+	deadline := time.Now().Add(s.cfg.GiveUp)
+	var pauses backoff.Pauses
+	for {
+		l.ID, l.Epoch, l.KnownTopic, err = s.pids.Lease()
+		if err == nil || err == ask.ErrUnstampable || s.client.Ctx.Err() != nil || s.client.SASLPassthrough.Load() {
+			return l, err
+		}
+		s.client.Log().Debug("no producer id yet", zap.Error(err))
+		if s.client.Disconnected.Load() && s.view.Acks != 0 || !pauses.Wait(s.client.Ctx, deadline) {
+			s.client.Log().Warn("no producer id for a client's batch; closed the client's connection", zap.Error(err))
+			s.conn.FlushResponses()
+			s.conn.Kill()
+			return l, err
+		}
+	}
 }
 
 // hasUnstamped reports whether a batch of p waits for its stamp.
@@ -199,7 +265,7 @@ func (s *Step) hasUnstamped(p *step.Request) bool {
 
 // hasRetries reports whether some records of p were recognised as retries.
 func (s *Step) hasRetries(p *step.Request) bool {
-	return slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Shortened || b.Retry })
+	return slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Shortened })
 }
 
 // leaveUnstamped leaves the undecided batches of p without a stamp.
@@ -212,8 +278,9 @@ func (s *Step) leaveUnstamped(p *step.Request) {
 	}
 }
 
-// refuseMoved gives NOT_LEADER_OR_FOLLOWER to each batch whose partition the broker no longer leads. It
-// reports whether there was such a batch.
+// refuseMoved gives NOT_LEADER_OR_FOLLOWER to each batch whose partition the broker no longer leads. That is
+// only known after a batch with ids has got this error, which later batches must not overtake. It reports whether there
+// was such a batch.
 func (s *Step) refuseMoved(p *step.Request) (refused bool) {
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
@@ -246,8 +313,7 @@ func (s *Step) failBatch(p *step.Request, i int, err error) error {
 	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	disposition := p.Batches[i].Disposition
-	if p.Stamps[i].IsStampable() && (disposition == step.Untracked || disposition == step.Stamped) {
+	if p.Stamps[i].IsStampable() && p.Batches[i].Disposition == step.Untracked {
 		s.client.Log().Debug("can't stamp a batch now; the client gets a retriable error", zap.Error(err))
 		s.unstamp(&p.Stamps[i])
 		p.Batches[i].RespondLocally(step.Failure(code))
@@ -280,23 +346,6 @@ func (s *Step) findPlaces(p *step.Request) {
 	s.handlesVersion = s.pids.HandlesAt
 }
 
-// stamp reserves a slot for batch i, and writes the stamp into the batch's header.
-func (s *Step) stamp(p *step.Request, i int) error {
-	part, st := &s.view.Partitions[i], &p.Stamps[i]
-	if err := s.pids.ReserveSlot(st, nil); err != nil {
-		return err
-	}
-	s.noticeRetries(st, i)
-	s.client.Topics.WithLog(topics.Partition{Topic: st.Place.Topic, Index: part.Index}, func(l *topics.Log) {
-		st.Near = topics.RecentOffset(l, s.cfg.Clock.Seconds())
-	})
-	b := s.view.RecordsOf(i)
-	st.WriteStamp(b, part.Batch.RecordCount)
-	part.Batch.ProducerID, part.Batch.ProducerEpoch, part.Batch.BaseSequence = st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First
-	st.Sent, p.Batches[i].Disposition = true, step.Stamped
-	return nil
-}
-
 // Undo undoes the decisions on a request that will not be forwarded. It also releases the slots of batches
 // with ids. The caller holds the connection's lock.
 func (s *Step) Undo(p *step.Request) {
@@ -308,37 +357,32 @@ func (s *Step) Undo(p *step.Request) {
 
 // Queueing is called just before p goes upstream. The caller holds the connection's lock.
 func (s *Step) Queueing(p *step.Request) error {
-	if s.client.MissesRecorded.Load() {
+	if s.client.MissesRecorded.Load() && !p.Acks0 {
 		newest, _ := s.registerWrite(p)
 		if !newest { // the client's retry has come since the last check
 			return ErrOvertaken
 		}
 	}
-	s.noteSending(p)
 	return nil
 }
 
-// noteSending records in the journal that the stamped batches of p are about to go upstream. The caller holds
-// the connection's lock.
-func (s *Step) noteSending(p *step.Request) {
-	if s.cfg.Journal == nil || len(p.Stamps) == 0 {
-		return
-	}
-	// After a kill, the next process may send the batches again only for a client on this machine. Another
-	// client may come back through another Oncegate, and write newer values there.
-	mayResend := s.client.Host == peer.Loopback && !s.client.SASLPassthrough.Load()
-	now := time.Now().UnixMilli()
-	var topic receipts.Topic
-	topicIndex := -1
-	for i := range p.Stamps {
-		st, part := &p.Stamps[i], &s.view.Partitions[i]
-		if p.Batches[i].Disposition != step.Stamped || st.Refilled() { // the journal has a note for the slot's first batch already
+// write adds the batches that Take has taken to their writers. The caller holds the connection's lock.
+func (s *Step) write(p *step.Request) {
+	for i := range p.Batches {
+		if p.Batches[i].Disposition != step.Stamped {
 			continue
 		}
-		if part.TopicIndex != topicIndex {
-			topic = s.client.Topics.Describe(part.Topic, part.TopicID)
-			topicIndex = part.TopicIndex
+		part := writer.Part{
+			Batch: s.view.RecordsOf(i), Chunk: p.Chunk, Request: p, Index: i,
+			Acks: s.view.Acks, TimeoutMillis: s.view.TimeoutMillis, AcksRaised: p.AcksRaised,
 		}
-		s.cfg.Receipts.Sending(&st.Batch, topic, now, mayResend && !s.topicsWithIDs[st.Place.Topic], s.view.RecordsOf(i), p.Chunk)
+		if p.Sent != nil { // the frame is read when the broker answers the other batches, so it must not change
+			part.Batch, part.Chunk, part.IsCopy = bytes.Clone(part.Batch), nil, true
+		}
+		s.set.Add(s.taken[i], &part)
+		if s.client.MissesRecorded.Load() {
+			s.holdOpen(s.taken[i])
+		}
 	}
+	s.set.Send()
 }

@@ -6,15 +6,34 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // A newer value of a record key ends the receipts for the older ones.
 
-// ReplaceValues tells the core that batch i is written without a stamp. Its records may replace older values
-// of their record keys. Usually no copy is open, and then it only reads a counter.
+// ReplaceValues is called before batch i is written by another step, or unprotected. Its records may replace older
+// values of their record keys. So it waits for the writer, and tells the core.
 func (s *Step) ReplaceValues(i int) {
+	s.AwaitWriter(i)
+	s.replaceValues(i)
+}
+
+// AwaitWriter waits until the writer has answered the earlier batches for the partition of batch i. The batches in
+// doubt there are not finished any more, since they would come after it.
+func (s *Step) AwaitWriter(i int) {
+	if !s.set.IsUsed() && s.cfg.Doubts.IsEmpty() {
+		return
+	}
+	part := &s.view.Partitions[i]
+	at := topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}
+	_ = s.set.AwaitAnswers(s.set.Find(at)) // if the connection has ended, the batch is not written either
+	s.cfg.Doubts.overtake(stamp.Place{Client: s.client.Digest(), Topic: at.Topic, Partition: at.Index})
+}
+
+// replaceValues ends the receipts for older values. Usually no copy is open, and then it only reads a counter.
+func (s *Step) replaceValues(i int) {
 	part, receipts := &s.view.Partitions[i], s.cfg.Receipts
-	if s.writer.Plain() { // the client may have just closed a connection with stamped batches
+	if s.identity.Plain() { // the client may have just closed a connection with stamped batches
 		s.cfg.Ends.Look()
 	}
 	if receipts.Empty() || part.Problem != wire.BatchOK && part.Problem != wire.BatchOldMagic {
@@ -45,23 +64,21 @@ func (s *Step) replaceOlder(at stamp.Place, digests []stamp.Record) {
 	s.cfg.Receipts.Replace(at, digests)
 }
 
-// acknowledge ends the receipts for older values of the record keys in batch i. The client is about to get a
+// acknowledge ends the receipts for older values of the record keys in a batch. The client is about to get a
 // success for the new values. Usually no copy is open, and then it returns at once.
-func (s *Step) acknowledge(p *step.Request, i int, offset int64) {
-	st := &p.Stamps[i]
+func (s *Step) acknowledge(st *step.Stamp, offset int64, batch func() []byte) {
 	if s.client.Disconnected.Load() || !s.cfg.Receipts.MayHaveRetries(st.Place) {
 		return
 	}
-	sent := st.Records
+	s.conn.Lock()
+	sent, claims := st.Records, st.Claims
+	s.conn.Unlock()
 	if sent == nil {
-		sent = s.digestsOfSent(p, i)
+		sent, _ = s.cfg.Receipts.Digest(batch()) // nil if it can't be read
 	}
 	if sent == nil || offset < 0 { // the batch may be stored after any open copy
 		s.cfg.Receipts.Replace(st.Place, sent)
 		return
 	}
-	s.conn.Lock()
-	claims := st.Claims
-	s.conn.Unlock()
 	s.cfg.Receipts.Acknowledge(st.Place, sent, offset, claims...)
 }

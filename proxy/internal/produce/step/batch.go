@@ -20,9 +20,11 @@ type Batch struct {
 	Written          bool  // for Local: the batch is no duplicate, since Oncegate has just written it in a separate request
 	Shortened        bool  // some of its records were skipped as retries; the next steps see only the others
 	NotLeader        bool  // DescribeProducers has shown that the broker does not lead the partition
+	IsDone           bool  // for Stamped: the writer has answered; guarded by the connection's lock
 	Messages         int32 // the number of records in the client's batch
 	LeftOut          int32 // how many of them are retries that are answered from receipts
 	Unsure           int32 // how many of those went into an old slot that may have been empty; they may be no duplicates
+	WrittenAt        int64 // for Stamped: the offset of the first record that the writer has stored, or −1
 	Response         wire.PartitionResponse
 	Tracked          windows.Batch // set if the client has sent it with a sequence number
 	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.
@@ -37,11 +39,6 @@ func (b *Batch) RespondLocally(a wire.PartitionResponse) {
 	b.Disposition, b.HasLocalResponse, b.Response = Local, true, a
 }
 
-// IsStampedInFlight reports whether b is in flight with a producer id of Oncegate's own.
-func (b *Batch) IsStampedInFlight() bool {
-	return b.Tracked.Link == 0 && (b.Disposition == Stamped || b.Disposition == Keyed)
-}
-
 // Disposition says who responds to a batch, and what is known of it. The comment of each value begins with who
 // responds.
 type Disposition uint8
@@ -50,8 +47,8 @@ const (
 	Untracked     Disposition = iota // the broker; Oncegate does not track the batch
 	Transactional                    // the broker; only it checks the sequence numbers, since the batch is in a transaction
 	Tracked                          // the broker; a window of dedup waits for the response
-	Stamped                          // the broker; the batch has a stamp, whose outcome is awaited
-	Keyed                            // like Stamped, for a batch whose records have ids
+	Stamped                          // the writer, which stamps the batch
+	Keyed                            // the broker; the records have ids, and the batch has a stamp, whose outcome is awaited
 	Settled                          // the broker has answered
 	Local                            // Oncegate itself
 )
@@ -76,8 +73,8 @@ const RaisedTimeout = 30_000
 type Stamp struct {
 	receipts.Batch
 	Reservation pidpool.Reservation
-	Keyed       *keyed.Batch // set if the disposition is Keyed
-	Near        int64        // topics.RecentOffset when the batch got its slot; only for the disposition Stamped
+	Keyed       *keyed.Batch      // set if the disposition is Keyed
+	Location    receipts.Location // set once the writer has stamped the batch
 }
 
 // IsStampable reports whether the stamping step has found that the batch can get a stamp, and has set its Place.
@@ -105,9 +102,6 @@ func (st *Stamp) ReleaseSlot() {
 func (st *Stamp) ReportsSuccess() bool {
 	return st.Claims != nil || st.Sent && st.State == stamp.Stored && st.Copy == nil
 }
-
-// IsPartial reports whether only some of the client's records were sent.
-func (st *Stamp) IsPartial() bool { return st.Claims != nil && !st.Refilled() }
 
 // IndexesOf returns the indexes of the claimed records, or of the others if claimed is false.
 func IndexesOf(claims []stamp.Claim, claimed bool) (all []int) {

@@ -78,6 +78,7 @@ type Client struct {
 	Topics   *topics.Table // of the cluster that the connection leads to
 	Host     string        // all loopback addresses are one host
 	Addr     net.Addr
+	Writers  any    // the connection's *writer.Set, for the client's other connections
 	User     string // the user that the client has logged in as, or its certificate's subject
 
 	// Blocked is set when the goroutine that reads the requests waits for something other than the client. Only

@@ -23,10 +23,18 @@ type Conn interface {
 	CheckForDisconnect(now int64, mayProbe bool)
 	// HasUnread reports whether requests wait in the kernel.
 	HasUnread() bool
-	// End records that the client gets no more responses. Its batches without a success become open copies.
-	End()
 	// Kill ends the connection.
 	Kill()
+
+	// Mark returns a mark for the requests that have arrived by now.
+	Mark() Mark
+	// HasPassed reports whether all requests of a mark are decided on.
+	HasPassed(Mark) bool
+	// Respond sets the response to a request in the queue, and buffers the responses that are next in line. Afterwards
+	// the request may be gone.
+	Respond(p *Request, response []byte)
+	// StopReading ends the connection once the requests that have arrived are handled.
+	StopReading()
 
 	// Only the goroutine that reads the requests may call the following.
 
@@ -46,10 +54,14 @@ type Conn interface {
 	RoundTrip(kmsg.Request) (await func() ([]byte, error))
 	// Reads counts the reads from the client. Requests that have come together see the same number.
 	Reads() uint64
-	// StopReading ends the connection once the requests that have arrived are handled.
-	StopReading()
 	// StopWhenCaughtUp calls StopReading as soon as no request waits.
 	StopWhenCaughtUp()
+}
+
+// Mark is a point in a client's requests. The zero value has passed.
+type Mark struct {
+	Bytes int64
+	Idles uint64 // how often the connection had been found idle
 }
 
 // ProtocolError is a response from the broker that can't be right. The connection ends, since

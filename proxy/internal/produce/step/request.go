@@ -12,17 +12,19 @@ import (
 
 // Request is a request of a client, and what was decided on its batches.
 type Request struct {
-	Version    int16
-	Resent     bool  // a copy was sent over an upstream connection that broke
-	AcksRaised bool  // from 1 to all
-	Waited     bool  // it waited for another batch before it went upstream
-	Acks0      bool  // its client wants no response (acks=0); it is never in the queue
-	Timed      bool  // the connection's stopwatch measures it
-	Since      int64 // when it came, by Clock.Now
+	Version       int16
+	CorrelationID int32
+	Resent        bool  // a copy was sent over an upstream connection that broke
+	AcksRaised    bool  // from 1 to all
+	Waited        bool  // it waited for another batch before it went upstream
+	Acks0         bool  // its client wants no response (acks=0)
+	Timed         bool  // the connection's stopwatch measures it
+	Since         int64 // when it came, by Clock.Now
 
 	// Frame is the client's frame with its length prefix. Sent is what goes upstream: the
 	// same bytes, or a part of the request. Chunk keeps the memory of both as long as the
 	// request may have to be sent again. They are nil if it may not be.
+	// Sent is also nil if the writer takes all batches.
 	Frame, Sent []byte
 	Chunk       *frame.Chunk
 	Response    []byte // with its length prefix; set if Oncegate answers the whole request itself
@@ -45,6 +47,11 @@ type Request struct {
 	Responses []*wire.PartitionResponse
 	// Delivery is set if package coalesce took the request together with others, or joined it from them.
 	Delivery *Delivery
+
+	// Awaited counts who still has to answer: the writer for each of its batches, and the broker for all others. It is
+	// used only if the writer has a batch. IsAnswered is set once Response is complete. The connection's lock guards both.
+	Awaited    int
+	IsAnswered bool
 
 	records [][]byte // the bytes of each batch; see Records
 }
@@ -84,8 +91,18 @@ func (p *Request) Records(i int) []byte {
 	return p.records[i]
 }
 
-// IsForwarded reports whether a request in the queue has batches that the broker is to answer.
-func (p *Request) IsForwarded() bool { return len(p.Batches) > 0 && len(p.Response) == 0 }
+// IsForwarded reports whether a request in the queue has batches that the broker or the writer is to answer.
+func (p *Request) IsForwarded() bool { return len(p.Batches) > 0 && !p.IsAnswered }
+
+// HasStamped reports whether the writer takes a batch of p.
+func (p *Request) HasStamped() bool {
+	for i := range p.Batches {
+		if p.Batches[i].Disposition == Stamped {
+			return true
+		}
+	}
+	return false
+}
 
 // IsSplit reports whether only a part of the client's request went upstream.
 func (p *Request) IsSplit() bool {

@@ -132,13 +132,11 @@ func (c *Conn) FlushRequests()                 {}
 func (c *Conn) HasMore() bool                  { return false }
 func (c *Conn) HasUnread() bool                { return false }
 func (c *Conn) Reads() uint64                  { return 0 }
+func (c *Conn) Mark() step.Mark                { return step.Mark{} }
+func (c *Conn) HasPassed(step.Mark) bool       { return true }
+func (c *Conn) Respond(*step.Request, []byte)  {}
 func (c *Conn) StopReading()                   { c.Stopped = true }
 func (c *Conn) StopWhenCaughtUp()              { c.Stopped = true }
-
-func (c *Conn) End() {
-	c.Client.Disconnected.Store(true)
-	c.Client.MissesRecorded.Store(true)
-}
 
 func (c *Conn) Queued(i int) *step.Request {
 	if i >= len(c.Queue) {

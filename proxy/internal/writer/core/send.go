@@ -193,3 +193,6 @@ func (w *Writer[T, R]) newBatch(parts []Part[T]) (b batch[R]) {
 	}
 	return b
 }
+
+// LastSentAt returns when the last batch was sent.
+func (w *Writer[T, R]) LastSentAt() int64 { return w.lastSentAt }

@@ -54,6 +54,9 @@ func setting(name string, environ []string) answer {
 			if rules, ok := value.(config.KeyRules); ok {
 				value = rules.String()
 			}
+			if on, isSwitch := map[string]bool{"on": true, "off": false}[fmt.Sprint(value)]; isSwitch && name == "RAISE_ACKS" {
+				value = on // it has a third value now
+			}
 			text, err := json.Marshal(value)
 			must(err)
 			a.Means = string(text)

@@ -5,8 +5,10 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
 	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
@@ -16,13 +18,13 @@ import (
 var ErrOvertaken = errors.New("the client has come back on another connection")
 
 // Register records that the connection belongs to the client with its current user and client id.
-func (s *Step) Register() { s.writer = s.cfg.Writers.Joins(s.client.Digest()) }
+func (s *Step) Register() { s.identity = s.cfg.Writers.Joins(s.client.Digest()) }
 
 // Unregister undoes Register.
 func (s *Step) Unregister() {
-	if s.writer != nil {
-		s.cfg.Writers.Leaves(s.writer)
-		s.writer = nil
+	if s.identity != nil {
+		s.cfg.Writers.Leaves(s.identity)
+		s.identity = nil
 	}
 }
 
@@ -45,27 +47,33 @@ func (s *Step) isOpenedByDisconnect(c *stamp.Copy) bool {
 	return s.openedByDisconnect[c]
 }
 
-// checkNotOvertaken records that the client writes to p's partitions over this connection. It returns
-// ErrOvertaken if the client has closed this connection, and has written to one of the partitions over a newer
-// one. Then p's retry has come already.
-func (s *Step) checkNotOvertaken(p *step.Request) error {
-	before := s.writer.Joined()
+// otherBroker is a connection of the client to another broker, over which it has written to a batch's partition.
+type otherBroker struct {
+	batch int
+	set   *writer.Set
+}
+
+// checkNotOvertaken records that the client writes to p's partitions over this connection. If it has just moved here
+// from other brokers, the result lists those connections. The error is ErrOvertaken if the client has closed this
+// connection, and has written to one of the partitions over a newer one. Then p's retry has come already.
+func (s *Step) checkNotOvertaken(p *step.Request) (others []otherBroker, err error) {
+	before := s.identity.Joined()
 	newest, alone := s.registerWrite(p)
 	if !alone {
 		// The client may have closed another connection, and may now be sending those requests again. Requests
 		// that were read together need only one check, unless a connection has begun to write meanwhile.
-		check := disconnectCheck{reads: s.conn.Reads(), joined: s.writer.Joined()}
+		check := disconnectCheck{reads: s.conn.Reads(), joined: s.identity.Joined()}
 		if check != s.lastCheck {
 			s.lastCheck = check
 			s.checkForDisconnects(p, check.joined != before)
 			s.cfg.Ends.Look()
 		}
-		s.cancelRecoveryElsewhere(p)
+		others = s.formerBrokers(p)
 	}
-	if !newest && s.client.Disconnected.Load() {
-		return ErrOvertaken
+	if !newest && s.client.Disconnected.Load() && !p.Acks0 {
+		return nil, ErrOvertaken
 	}
-	return nil
+	return others, nil
 }
 
 // disconnectCheck holds the values of Conn.Reads and Writer.Joined at a check for closed connections.
@@ -81,7 +89,7 @@ func (s *Step) checkForDisconnects(p *step.Request, isNewWriter bool) {
 	now := s.cfg.Clock.Now()
 	for i := range p.Stamps {
 		at := p.Stamps[i].Place
-		for _, link := range s.writer.Beside(topics.Partition{Topic: at.Topic, Index: at.Partition}, isNewWriter, now, int64(checkInterval)) {
+		for _, link := range s.identity.Beside(topics.Partition{Topic: at.Topic, Index: at.Partition}, isNewWriter, now, int64(checkInterval)) {
 			if other := s.cfg.Clients.Find(link); other != nil {
 				other.Conn.CheckForDisconnect(now, isNewWriter)
 			}
@@ -89,35 +97,27 @@ func (s *Step) checkForDisconnects(p *step.Request, isNewWriter bool) {
 	}
 }
 
-// cancelRecoveryElsewhere finds the client's batches that still wait at former leaders of p's partitions.
-// After a kill, the next process must not send them to the new leader, since p may hold newer values.
-func (s *Step) cancelRecoveryElsewhere(p *step.Request) {
-	if s.cfg.Journal == nil {
-		return
-	}
+// formerBrokers returns the client's connections to other brokers, for each partition of p whose last batch has
+// come over one of them. Two connections to one broker are two programs, so neither waits for the other.
+func (s *Step) formerBrokers(p *step.Request) (all []otherBroker) {
 	for i := range p.Stamps {
 		at := p.Stamps[i].Place
-		for _, link := range s.writer.Moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.client.Endpoint) {
-			if other := s.cfg.Clients.Find(link); other != nil && other.Endpoint != s.client.Endpoint {
-				leaveToClient(other.Conn, at)
+		if !p.Stamps[i].IsStampable() {
+			continue
+		}
+		for _, link := range s.identity.Moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.client.Endpoint) {
+			if other := s.cfg.Clients.Find(link); other != nil && s.isOtherBroker(other.Endpoint) {
+				all = append(all, otherBroker{i, other.Writers.(*writer.Set)})
 			}
 		}
 	}
+	return all
 }
 
-// leaveToClient records in the journal that only the client may resend conn's unanswered batches for a
-// partition.
-func leaveToClient(conn step.Conn, at stamp.Place) {
-	conn.Lock()
-	defer conn.Unlock()
-	for i := 0; conn.Queued(i) != nil; i++ {
-		stamps := conn.Queued(i).Stamps
-		for j := range stamps {
-			if stamps[j].Place == at {
-				stamps[j].LeaveToClient()
-			}
-		}
-	}
+// isOtherBroker reports whether an endpoint may lead to another broker than this connection's.
+func (s *Step) isOtherBroker(e *endpoint.Endpoint) bool {
+	isBootstrap := e.Node < 0 || s.client.Endpoint.Node < 0
+	return e != s.client.Endpoint && (!isBootstrap || len(s.cfg.Cluster.Brokers()) > 1)
 }
 
 // registerWrite records that the client writes to p's partitions over this connection. newest is
@@ -127,11 +127,11 @@ func (s *Step) registerWrite(p *step.Request) (newest, alone bool) {
 	newest, alone = true, true
 	for i := range p.Stamps {
 		at := &p.Stamps[i].Place
-		current := soleWriter{s.writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.writer.Joined()}
+		current := soleWriter{s.identity, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.identity.Joined()}
 		if at.Client == "" || current == s.soleWriter {
 			continue
 		}
-		newestHere, aloneHere := s.writer.Begins(s.client.Link, current.to, s.cfg.Clients.Has)
+		newestHere, aloneHere := s.identity.Begins(s.client.Link, current.to, s.cfg.Clients.Has)
 		if newestHere && aloneHere {
 			s.soleWriter = current
 		}

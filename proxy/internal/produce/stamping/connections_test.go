@@ -16,7 +16,7 @@ func TestSoloEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg, w := &Config{Common: new(step.Common)}, new(writers.Table).Joins("a")
 			connect := func(link dedup.Link) *Step {
-				s := &Step{cfg: cfg, client: &step.Client{Link: link}, writer: w}
+				s := &Step{cfg: cfg, client: &step.Client{Link: link}, identity: w}
 				cfg.Clients.Add(s.client)
 				return s
 			}

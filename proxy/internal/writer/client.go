@@ -1,0 +1,290 @@
+package writer
+
+import (
+	"slices"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
+)
+
+// This file is about the client: it may have to wait, it may move to another connection, and it may go.
+
+// await waits until isDone returns true, which is called under the lock. Only the goroutine that reads the requests
+// may call it. It fails if the connection ends.
+func (s *Set) await(isDone func() bool) error {
+	for {
+		s.conn.Lock()
+		done := isDone()
+		s.isAwaited = !done
+		s.conn.Unlock()
+		if done {
+			return nil
+		}
+		if err := s.conn.Wait(nil, nil); err != nil {
+			return err
+		}
+	}
+}
+
+// A connection's parts that wait may take so many bytes. The rest of a backlog waits at the client, as it does
+// without Oncegate.
+const (
+	maxWaitingNear = 256 << 10
+	maxWaitingFar  = 4 << 20
+)
+
+// AwaitRoom waits until the set may take another request.
+func (s *Set) AwaitRoom() error {
+	if !s.IsUsed() {
+		return nil
+	}
+	return s.await(func() bool {
+		s.sweep()
+		return s.waitingBytes < maxWaitingNear || s.isFar && s.waitingBytes < maxWaitingFar
+	})
+}
+
+// isTooLate reports whether a shutdown has no time for another batch. One that is in flight at the deadline may be
+// stored, and its client would send it again through another Oncegate. So the parts that wait get a retriable error,
+// unless their client never retries.
+func (s *Set) isTooLate(w *Writer, now int64) bool {
+	if !s.cfg.Draining.Load() || s.gone || w.unheard > 0 {
+		return false
+	}
+	wait := int64(w.core.InFlight()+1) * max(w.core.RoundTrip(), w.core.Silence(now))
+	if !s.conn.HasNoTimeFor(time.Duration(wait)) {
+		return false
+	}
+	if len(w.core.Waiting()) == len(w.core.Parts()) {
+		s.fail(w, step.Failure(wire.NotEnoughReplicas))
+	}
+	return true
+}
+
+// lag records since when each of a writer's batches has had to wait long.
+type lag struct {
+	since   int64
+	batches int
+}
+
+// watchLag is called for the first part of each new batch. It raises a notice if the client stays behind. A single
+// hang delays only a few batches.
+func (s *Set) watchLag(w *Writer, p *Part, now int64) {
+	if p.Request == nil || now-p.Request.Since < int64(silentAfter) {
+		w.lag = lag{since: now}
+		return
+	}
+	if w.lag.batches == 0 {
+		w.lag.since = now
+	}
+	w.lag.batches++
+	if w.lag.batches >= step.MinLagDelays && now-w.lag.since >= int64(step.LagNoticeAfter) && w.lag.batches%step.MinLagDelays == 0 {
+		s.background(func() { s.client.NoticeOnce(step.LagNotice) })
+	}
+}
+
+// minSwept is how many writers a set may gain before sweep looks at them.
+const minSwept = 1024
+
+// sweep removes the writers that have stored nothing, and those of topics that are gone. Clients can name any number
+// of partitions that don't exist.
+func (s *Set) sweep() {
+	if len(s.writers) < 2*s.swept+minSwept {
+		return
+	}
+	for at, w := range s.writers {
+		if w.added == w.answered && len(w.holds) == 0 && (w.stored == 0 || !s.client.Topics.InUse(at.Topic)) {
+			if w.producer != nil && w.producer == s.producer {
+				w.producer.forget()
+			}
+			delete(s.writers, at)
+		}
+	}
+	s.swept, s.last = len(s.writers), nil
+}
+
+// AwaitAnswers waits until all parts of a writer are done. w may be nil.
+func (s *Set) AwaitAnswers(w *Writer) error {
+	if w == nil {
+		return nil
+	}
+	return s.await(func() bool { return w.added == w.answered })
+}
+
+// AwaitAll waits until all parts are done.
+func (s *Set) AwaitAll() error {
+	if !s.IsUsed() {
+		return nil
+	}
+	return s.await(s.IsIdle)
+}
+
+// IsIdle reports whether all parts are done. The lock is held.
+func (s *Set) IsIdle() bool { return len(s.busy) == 0 && len(s.done) == 0 && !s.delivering }
+
+// HasPart reports whether a part of a writer matches, and is not done. w may be nil. matches is called under the lock.
+func (s *Set) HasPart(w *Writer, matches func(*Part) bool) bool {
+	if w == nil {
+		return false
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	for _, p := range w.core.Parts() {
+		if matches(p.Of) {
+			return true
+		}
+	}
+	return false
+}
+
+// Backlog says what a set still has to do in a partition.
+type Backlog struct {
+	Added, Answered uint64 // parts so far
+	Unsent          bool   // some parts have never been sent, or have a client that uses acks=0
+}
+
+// BacklogIn returns what the set still has to do in a partition. Any goroutine may call it.
+func (s *Set) BacklogIn(at topics.Partition) (b Backlog) {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if w := s.writers[at]; w != nil {
+		return w.Backlog()
+	}
+	return b
+}
+
+// Backlog returns what the writer still has to do. The lock is held.
+func (w *Writer) Backlog() Backlog {
+	return Backlog{Added: w.added, Answered: w.answered, Unsent: len(w.core.Waiting()) > 0 || w.unheard > 0}
+}
+
+// ClientGone is called when the client has closed its connection. It returns the writers that have unanswered
+// parts. The lock is held. Afterwards the caller must call Settle.
+//
+// A client that merely exits has its backlog written. One that has given up on a silent broker does not: Kafka would
+// drop it, too, and the program may write newer values. But the silence may be Oncegate's fault, if it has raised acks.
+func (s *Set) ClientGone() (busy []*Writer) {
+	s.gone = true
+	now, hasGivenUp, hasUnheard := s.cfg.Clock.Now(), false, false
+	for _, w := range slices.Clone(s.busy) {
+		s.allowRetries(w)
+		hasUnheard = hasUnheard || w.unheard > 0
+		hasGivenUp = hasGivenUp || w.core.Silence(now) >= int64(silentAfter) && !w.core.Parts()[0].Of.AcksRaised
+		if w.troubleSince != 0 && w.unheard == 0 && w.core.InFlight() == 0 {
+			s.fail(w, lost)
+		}
+	}
+	if hasGivenUp && !hasUnheard {
+		s.abandon()
+	}
+	for _, w := range s.writers {
+		if w.added > w.answered {
+			busy = append(busy, w)
+		}
+		if w.failure != nil && s.conn.HasPassed(w.failedAt) {
+			w.failure = nil
+		}
+	}
+	return busy
+}
+
+// Settle does what follows from ClientGone or HomeLost. The lock is not held.
+func (s *Set) Settle() {
+	if s.IsUsed() {
+		s.change(func() {})
+	}
+}
+
+// Hurry is called while another connection of the client waits for a partition. If this connection is closed, and its
+// leader is overdue or not reached yet,
+// its parts fail. Any goroutine may call it.
+func (s *Set) Hurry(at topics.Partition) {
+	s.change(func() {
+		if w := s.writers[at]; w != nil && s.gone && w.unheard == 0 && (w.core.IsOverdue(s.cfg.Clock.Now()) || w.troubleSince != 0 || w.isConnecting()) {
+			s.abandon()
+		}
+	})
+}
+
+// abandon ends the client's connection. Close then fails all parts.
+func (s *Set) abandon() { s.isAbandoned, s.mustGiveUp = true, true }
+
+// Hold makes a writer wait for the client's older connection to another broker. All that has arrived there for the
+// partition goes first. Only the goroutine that reads the requests may call it.
+func (s *Set) Hold(w *Writer, older *Set) {
+	older.conn.Lock()
+	mark := older.conn.Mark()
+	other := older.writers[w.Partition]
+	isClear := older.conn.HasPassed(mark) && (other == nil || other.added == other.answered)
+	waitsForUs := other != nil && slices.Contains(other.holds, s)
+	older.conn.Unlock()
+	if isClear || waitsForUs {
+		return
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if w.busyAt >= 0 { // both connections write all the time, so they are two programs
+		return
+	}
+	w.holds = append(w.holds, older)
+	s.background(func() {
+		s.awaitOlder(w.Partition, older, mark)
+		s.change(func() {
+			at := slices.Index(w.holds, older)
+			w.holds = slices.Delete(w.holds, at, at+1)
+			s.markReady(w)
+		})
+	})
+}
+
+// awaitOlder waits until another set has answered the parts for a partition that had arrived at mark, but no longer
+// than GiveUp.
+func (s *Set) awaitOlder(at topics.Partition, older *Set, mark step.Mark) {
+	deadline := time.Now().Add(s.cfg.GiveUp)
+	hasArrived, count := false, uint64(0)
+	for pause := time.Millisecond; time.Now().Before(deadline); pause = NextPause(pause) {
+		select {
+		case <-time.After(pause):
+		case <-s.ctx.Done():
+			return
+		}
+		older.Hurry(at)
+		older.conn.Lock()
+		w := older.writers[at]
+		if !hasArrived && older.conn.HasPassed(mark) {
+			hasArrived = true
+			if w != nil {
+				count = w.added
+			}
+		}
+		isDone := older.closed || hasArrived && (w == nil || w.answered >= count)
+		// If both began to wait at the same moment, the newer connection goes on waiting.
+		isCycle := w != nil && slices.Contains(w.holds, s) && s.client.Link < older.client.Link
+		older.conn.Unlock()
+		if isDone || isCycle {
+			return
+		}
+	}
+}
+
+// NextPause returns the pause before the next look at another connection.
+func NextPause(last time.Duration) time.Duration { return min(last+last/2, 20*time.Millisecond) }
+
+// Look calls f with each writer's row of the status page. Any goroutine may call it.
+func (s *Set) Look(f func(roster.Line, roster.Entry)) {
+	if !s.IsUsed() {
+		return
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	for at, w := range s.writers {
+		e := roster.Entry{Stored: min(w.stored, dedup.MaxInFlight), InFlight: w.core.InFlight(), Used: s.cfg.Clock.At(w.used)}
+		if e.Stored+e.InFlight > 0 {
+			f(roster.Line{Owner: s.client.Owner(), Topic: at.Topic, Partition: at.Index, How: roster.ByStamp}, e)
+		}
+	}
+}

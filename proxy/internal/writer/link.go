@@ -1,0 +1,272 @@
+package writer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// link is a connection to a broker. It is the client's upstream connection, called home, or one of the set's own. Those
+// use the client's id, so quotas and throttle times stay the client's.
+type link struct {
+	set    *Set
+	node   int32 // −1 if the client is connected to a bootstrap address
+	isHome bool
+	isOpen bool
+	isOver bool // it takes no more requests
+
+	flights  []*flight // without a response, oldest first
+	next     *flight   // the Produce request that is being built
+	response wire.ProduceResponse
+
+	// The other fields are for a set's own connections.
+	addr       string
+	unsent     [][]byte
+	wake       chan struct{}
+	cancel     context.CancelFunc
+	maxVersion int16 // of Produce
+	// confirmed has the handles of the topics that the broker was asked about. The value is true once it has them.
+	confirmed map[uint32]bool
+	renewAt   time.Time // when its login is about to end; zero for never
+	usedAt    int64
+}
+
+// connect returns a link to a broker. The link may still be connecting.
+func (s *Set) connect(node int32, addr string) *link {
+	if s.home != nil && s.home.node == node && !s.home.isOver {
+		return s.home
+	}
+	for _, l := range s.links {
+		if l.node == node && l.addr == addr && !l.isOver {
+			return l
+		}
+	}
+	l := &link{set: s, node: node, addr: addr, wake: make(chan struct{}, 1), confirmed: make(map[uint32]bool), usedAt: s.cfg.Clock.Now()}
+	s.links = append(s.links, l)
+	var ctx context.Context
+	ctx, l.cancel = context.WithCancel(s.ctx)
+	l.ask(kmsg.NewPtrApiVersionsRequest(), l.noteVersions)
+	s.background(func() {
+		err := l.run(ctx)
+		l.cancel()
+		s.client.Log().Debug("a connection to a leader has ended", zap.Int32("leader", node), zap.Error(err))
+		s.change(l.end)
+	})
+	return l
+}
+
+func (l *link) noteVersions(resp kmsg.Response) {
+	if versions, ok := resp.(*kmsg.ApiVersionsResponse); ok {
+		for _, k := range versions.ApiKeys {
+			if k.ApiKey == int16(kmsg.Produce) {
+				l.maxVersion = k.MaxVersion
+			}
+		}
+	}
+}
+
+// newestProduce returns the broker's newest version of Produce, or 0 if that is not known.
+func (l *link) newestProduce() int16 {
+	if !l.isHome {
+		return l.maxVersion
+	}
+	if known := l.set.client.Endpoint.Versions.Load(); known != nil {
+		return known.Newest[kmsg.Produce]
+	}
+	return 0
+}
+
+// accepts reports whether the broker knows the version of a client's request. In an upgrade, brokers differ.
+func (l *link) accepts(version int16) bool { return l.isHome || version <= l.maxVersion }
+
+// produceVersion returns the version for a request of Oncegate's own.
+func (l *link) produceVersion(ofClient int16) int16 {
+	if !l.accepts(ofClient) {
+		return max(wire.MinProduce, l.maxVersion)
+	}
+	return max(ofClient, min(l.newestProduce(), withLeaderHints))
+}
+
+func (l *link) post(f *flight, request []byte) {
+	l.flights = append(l.flights, f)
+	if l.isHome {
+		l.set.conn.Post(request, f.correlationID)
+		l.set.posted = true
+		return
+	}
+	l.unsent = append(l.unsent, request)
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// ask posts a request other than Produce. reply gets the response, or nil if there is none. The lock is held for it.
+func (l *link) ask(req kmsg.Request, reply func(kmsg.Response)) {
+	if l.isOver {
+		reply(nil)
+		return
+	}
+	request := wire.AppendRequest(make([]byte, frame.LengthPrefix), wire.OwnCorrelationID, l.set.client.Name(), req)
+	frame.SetLength(request)
+	l.post(&flight{correlationID: wire.OwnCorrelationID, reply: func(response []byte) {
+		resp, err := wire.DecodeResponse(req.Key(), req.GetVersion(), bytes.Clone(response))
+		if err != nil {
+			resp = nil
+		}
+		reply(resp)
+	}}, request)
+}
+
+// answered handles the response to the oldest request. The lock is held.
+func (l *link) answered(response []byte) error {
+	id, _ := wire.ResponseCorrelationID(response)
+	if len(l.flights) == 0 || l.flights[0].correlationID != id {
+		return &step.ProtocolError{Fault: fmt.Sprintf("the broker answered correlation id %d, which is not the next one", id)}
+	}
+	f := l.flights[0]
+	if f.reply == nil {
+		if err := l.set.produced(l, f, response); err != nil {
+			return err
+		}
+	}
+	l.flights = slices.Delete(l.flights, 0, 1)
+	if f.reply != nil {
+		f.reply(response)
+	}
+	f.release()
+	return nil
+}
+
+// cut closes the connection. end follows.
+func (l *link) cut() {
+	l.isOver = true
+	if l.isHome {
+		l.set.conn.CutUpstream()
+	} else {
+		l.cancel()
+	}
+}
+
+// end records that the connection has ended. Its batches go again. The lock is held.
+func (l *link) end() {
+	s, unanswered := l.set, l.flights
+	l.isOver, l.flights, l.unsent = true, nil, nil
+	s.links = slices.DeleteFunc(s.links, func(other *link) bool { return other == l })
+	if s.home == l {
+		s.home = nil
+	}
+	now, wasRetried := s.cfg.Clock.Now(), false
+	for _, f := range unanswered {
+		for i := range f.batches {
+			if out := &f.batches[i]; !out.answered {
+				s.respond(out, lost, true, now)
+				wasRetried = wasRetried || out.writer.busyAt >= 0
+			}
+		}
+		if f.reply != nil {
+			f.reply(nil)
+		}
+		f.release()
+	}
+	if wasRetried {
+		s.cfg.Stats.Reconnects.Add(1)
+		s.client.Log().Info("the upstream connection broke; sending its unanswered requests again")
+	}
+	for _, w := range slices.Clone(s.busy) {
+		if w.link == l && !l.isOpen {
+			s.seek(w, lost, true, now)
+		}
+		s.markReady(w)
+	}
+}
+
+// renewShare says that a link is replaced when 1/renewShare of its login's time is left (KIP-368).
+const renewShare = 4
+
+// run connects, and then carries requests and responses until the connection ends.
+func (l *link) run(ctx context.Context) error {
+	s := l.set
+	questions := l.takeUnsent()
+	conn, ends, err := endpoint.New(s.cfg.Kafka, l.node, l.addr).DialAhead(ctx, bytes.Join(questions, nil))
+	if err != nil {
+		return err
+	}
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer l.cancel()
+	context.AfterFunc(ctx, func() { peer.Cut(conn) })
+	if !s.client.SameCluster() { // the client has to connect again
+		s.change(func() { s.mustGiveUp = true })
+		return errOtherCluster
+	}
+	peer.LimitUnsent(conn)
+	s.change(func() {
+		l.isOpen = true
+		if !ends.IsZero() {
+			l.renewAt = ends.Add(-time.Until(ends) / renewShare)
+		}
+	})
+	writing.Go(func() { l.write(ctx, conn) })
+	return l.read(conn)
+}
+
+var errOtherCluster = errors.New("the broker belongs to another cluster")
+
+func (l *link) takeUnsent() (all [][]byte) {
+	l.set.conn.Lock()
+	defer l.set.conn.Unlock()
+	all, l.unsent = l.unsent, nil
+	return all
+}
+
+func (l *link) write(ctx context.Context, conn net.Conn) {
+	var w frame.Writer
+	for {
+		select {
+		case <-l.wake:
+		case <-ctx.Done():
+			return
+		}
+		if _, err := w.Write(conn, l.takeUnsent()); err != nil {
+			l.cancel()
+		}
+	}
+}
+
+// maxResponse limits the size of a response, in bytes.
+const maxResponse = 256 << 20
+
+func (l *link) read(conn net.Conn) error {
+	s := l.set
+	in := frame.New(conn, maxResponse, 0, func() {})
+	defer in.Drop()
+	for {
+		size, err := in.Head()
+		if err != nil {
+			return err
+		}
+		response, _, err := in.Whole(size)
+		if err != nil {
+			return err
+		}
+		s.change(func() { err = l.answered(response[frame.LengthPrefix:]) })
+		if err != nil {
+			return err
+		}
+	}
+}

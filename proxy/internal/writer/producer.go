@@ -1,0 +1,269 @@
+package writer
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// All writers of a connection share one producer id, since each costs the brokers memory for a day. Epochs and sequence
+// numbers count for each partition. When the connection ends, the producer id goes to the next one, with the sequence
+// numbers of its writers.
+
+// Lease is a producer id that the brokers have given to Oncegate.
+type Lease struct {
+	ID    int64
+	Epoch int16
+	// KnownTopic is set if the client's own login was used. It is the handle of a topic that existed at that time.
+	KnownTopic uint32
+}
+
+// producer is a Lease, and what was written with it. Only one set uses it at a time.
+type producer struct {
+	Lease
+	topics         *topics.Table // of the cluster that gave it out
+	connGeneration uint64        // Config.ConnGeneration before that
+	user           string
+
+	// Partitions begin with the epoch shared, as long as their handles have the same naming. If that changes, one partition
+	// could have two handles, and so give out the same stamps twice.
+	shared int16
+	naming *naming // nil before the first epoch
+	newest int16
+
+	left map[topics.Partition]core.Sequence // by the writers of earlier connections
+}
+
+// naming says how a request's topics were turned into handles.
+type naming struct {
+	handles uint64
+	byID    bool
+}
+
+// nextEpoch returns an epoch that the writer's partition has never seen.
+func (p *producer) nextEpoch(w *Writer) int16 {
+	now := naming{w.handles, w.Version >= namesByID}
+	switch {
+	case w.producer == p:
+		p.newest++
+		return p.newest
+	case p.naming != nil && *p.naming != now:
+		p.newest++
+		p.shared = p.newest
+	}
+	p.naming = &now
+	return p.shared
+}
+
+// forget makes up for a writer whose sequence numbers are not kept.
+func (p *producer) forget() { p.naming = &naming{handles: math.MaxUint64} }
+
+// isWorn reports whether the epochs are about to run out. reserve is how many should be left.
+func (p *producer) isWorn(reserve int16) bool { return p.newest >= math.MaxInt16-reserve }
+
+// handOn gives a new writer the sequence numbers that an earlier one has left. p may be nil.
+func (p *producer) handOn(w *Writer) {
+	if p == nil {
+		return
+	}
+	if left, ok := p.left[w.Partition]; ok {
+		w.core.Sequence, w.producer = left, p
+		delete(p.left, w.Partition)
+	}
+}
+
+// isValid reports whether the producer id surely belongs to the client's cluster. After a failover or a wipe, the
+// same number is given out again.
+func (s *Set) isValid(p *producer) bool {
+	switch {
+	case p == nil || p.topics != s.client.Topics || p.isWorn(1000):
+		return false
+	case p.KnownTopic != 0:
+		return p.topics.InUse(p.KnownTopic)
+	}
+	return p.connGeneration == s.cfg.ConnGeneration.Load()
+}
+
+// NeedsProducer reports whether EnsureProducer must be called before a writer gets a part. w is nil for a new
+// writer. A topic id proves that a writer's cluster is still the same.
+func (s *Set) NeedsProducer(w *Writer) bool {
+	if w != nil && w.TopicID != [16]byte{} && !s.client.SASLPassthrough.Load() {
+		return false
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	return !s.isValid(s.producer)
+}
+
+// EnsureProducer gives the set a valid producer id. It calls lease if none is free. confirmed has the handles of the
+// topics that the client's broker has. Only the goroutine that reads the requests may call it.
+func (s *Set) EnsureProducer(confirmed map[uint32]struct{}, lease func() (Lease, error)) error {
+	isOwnLogin := s.client.SASLPassthrough.Load()
+	p := s.cfg.pool.take(s.isValid, func(p *producer) bool {
+		// Brokers may let one user write with producer ids, but not another.
+		_, isKnown := confirmed[p.KnownTopic]
+		return isOwnLogin && isKnown && p.user == s.client.User || !isOwnLogin && p.KnownTopic == 0
+	})
+	if p == nil {
+		var err error
+		p, err = s.newProducer(lease)
+		if err != nil {
+			return err
+		}
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	s.replaceProducer(p)
+	return nil
+}
+
+func (s *Set) newProducer(lease func() (Lease, error)) (*producer, error) {
+	generation := s.cfg.ConnGeneration.Load() // first, so that a change during the request makes it invalid
+	l, err := lease()
+	if err != nil {
+		return nil, err
+	}
+	return &producer{Lease: l, topics: s.client.Topics, connGeneration: generation, user: s.client.User, shared: l.Epoch, newest: l.Epoch}, nil
+}
+
+// replaceProducer makes p the producer for all new epochs. The lock is held.
+func (s *Set) replaceProducer(p *producer) {
+	s.producer = p
+	for _, w := range s.writers {
+		if _, isUsed := p.left[w.Partition]; isUsed {
+			delete(p.left, w.Partition)
+			p.forget()
+		}
+		if w.TopicID == [16]byte{} { // nothing proves that its producer id still belongs to this cluster
+			w.core.EndEpoch()
+		}
+	}
+}
+
+// begin gives a writer a new epoch. It returns false if the writer has to wait for a producer id.
+func (s *Set) begin(w *Writer, need core.Need) bool {
+	p := s.producer
+	if p != nil && (p.isWorn(1) || need == core.ProducerID && p == w.producer) {
+		s.producer, p = nil, nil
+	}
+	if p == nil {
+		s.leaseInBackground(w)
+		return false
+	}
+	w.core.Begin(p.ID, p.nextEpoch(w))
+	w.producer = p
+	return true
+}
+
+// leaseInBackground replaces a producer id that the brokers have refused.
+func (s *Set) leaseInBackground(w *Writer) {
+	if s.client.SASLPassthrough.Load() { // the client's retry gets one
+		s.fail(w, step.Failure(wire.NotEnoughReplicas))
+		return
+	}
+	if w.troubleSince == 0 {
+		w.troubleSince = s.cfg.Clock.Now()
+	}
+	if s.leasing {
+		return
+	}
+	s.leasing = true
+	s.background(func() {
+		p, err := s.newProducer(s.lease)
+		s.change(func() {
+			s.leasing = false
+			if err == nil {
+				s.replaceProducer(p)
+				s.markAllReady()
+				return
+			}
+			for _, w := range slices.Clone(s.busy) {
+				if need := w.core.Need(); need == core.Epoch || need == core.ProducerID {
+					s.fail(w, step.Failure(wire.NotEnoughReplicas))
+				}
+			}
+		})
+	})
+}
+
+// lease asks for a producer id until it gets one, or the brokers refuse.
+func (s *Set) lease() (l Lease, err error) {
+	var pauses backoff.Pauses
+	for {
+		l.ID, l.Epoch, err = s.cfg.Cluster.LeaseProducerID(s.client.Topics.ClusterID())
+		if err == nil || errors.Is(err, upstream.ErrNoProducerIDs) || errors.Is(err, upstream.ErrOtherCluster) {
+			return l, err
+		}
+		s.client.Log().Debug("no producer id yet", zap.Error(err))
+		if !pauses.Wait(s.ctx, s.cfg.Clock.After(s.cfg.Clock.Now(), s.cfg.GiveUp)) {
+			return l, err
+		}
+	}
+}
+
+// maxLeft limits the partitions whose sequence numbers a producer keeps.
+const maxLeft = 10_000
+
+// releaseProducer puts the set's producer into the pool. It stays out if batches are in doubt: a higher epoch would
+// keep them from being finished.
+func (s *Set) releaseProducer() {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	p := s.producer
+	s.producer = nil
+	if p == nil || s.leftDoubts {
+		return
+	}
+	if p.left == nil || len(p.left) > maxLeft {
+		if p.left != nil {
+			p.forget()
+		}
+		p.left = make(map[topics.Partition]core.Sequence)
+	}
+	for at, w := range s.writers {
+		switch {
+		case w.producer != p:
+		case w.stored > 0:
+			p.left[at] = w.core.Sequence
+		default:
+			p.forget()
+		}
+	}
+	s.cfg.pool.put(p)
+}
+
+// pool holds the producers that no connection uses.
+type pool struct {
+	mu   sync.Mutex
+	free []*producer
+}
+
+// take removes the newest producer that suits from the pool, and returns it, or nil. It drops those that are not valid.
+func (ps *pool) take(isValid, suits func(*producer) bool) *producer {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.free = slices.DeleteFunc(ps.free, func(p *producer) bool { return !isValid(p) })
+	for i, p := range slices.Backward(ps.free) {
+		if suits(p) {
+			ps.free = slices.Delete(ps.free, i, i+1)
+			return p
+		}
+	}
+	return nil
+}
+
+func (ps *pool) put(p *producer) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	ps.free = append(ps.free, p)
+}

@@ -1,0 +1,382 @@
+// Package writer makes Oncegate the idempotent producer that its client is not. It is the only way into a partition for
+// a batch that has no producer id and no rule.
+//
+// Each connection has a Set, with one Writer for each partition. A client's batch is a Part. It takes this way:
+//
+//  1. Add queues it (this file).
+//  2. When the core allows, it is joined with others that wait, stamped, and sent (send.go). Usually that happens at
+//     once, in the client's own request, over the client's upstream connection.
+//  3. The core judges the response, and the Owner gets the result (respond.go).
+//
+// After a leader change or a broken connection, the writer finds the leader (route.go), connects to it (link.go), and
+// sends the same stamps again. If the leader no longer remembers a batch, the log is searched (search.go). The
+// client sees only a delay. Other errors go to the client, for all its parts together. The core has the rules.
+//
+// The connection's lock guards a Set and all that belongs to it.
+package writer
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
+)
+
+// Config is what the writers of all connections share.
+type Config struct {
+	*step.Common
+	ConnGeneration *atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
+
+	pool    pool
+	lookups lookups
+}
+
+// Conn is the client's connection.
+type Conn interface {
+	sync.Locker
+	// Post queues a request for the client's own broker. The response must be passed to HomeAnswered, or the end of
+	// the connection to HomeLost. The lock is held.
+	Post(request []byte, correlationID int32)
+	// HasUpstream reports whether Post may be called. The lock is held.
+	HasUpstream() bool
+	// CutUpstream closes the connection to the client's own broker. The lock is held.
+	CutUpstream()
+	// HasNoTimeFor reports whether a shutdown would come before a response that takes so long. The lock is held.
+	HasNoTimeFor(time.Duration) bool
+	// FlushSoon writes what was posted, and does not wait.
+	FlushSoon()
+	// FlushResponses writes the responses that the Owner has completed.
+	FlushResponses()
+	// GiveUp ends the client's connection without further responses.
+	GiveUp()
+
+	Mark() step.Mark
+	HasPassed(step.Mark) bool
+	Wake()
+	Wait(changed <-chan struct{}, giveUp <-chan time.Time) error
+}
+
+// Owner learns what becomes of a client's parts.
+type Owner interface {
+	// Stamped is called before a part is sent with a new stamp. The lock is held.
+	Stamped(*Part)
+	// Unstamped is called if nothing is stored under a part's stamp. The part gets another. The lock is held.
+	Unstamped(*Part)
+	// Done is called once for each part, in order, and for one part at a time. The lock is not held.
+	Done(*Part)
+}
+
+// Part is a batch of the client. It is valid until Done returns.
+type Part struct {
+	Batch []byte
+	Chunk *frame.Chunk // holds Batch, unless it is nil; the writer retains it
+
+	// Request and Index name the batch, if it is fresh.
+	Request *step.Request
+	Index   int
+	IsCopy  bool // Batch does not lie in the request's frame
+	// Done replaces the Owner for a part that is not fresh.
+	Done func(*Part)
+
+	Acks          int16
+	TimeoutMillis int32
+	// AcksRaised is set if the client has asked for less than Acks.
+	AcksRaised bool
+
+	Origin core.Origin
+	Stamp  core.Stamp
+	Before int32 // how many records of its joined batch come before it
+	Near   int64 // its offset is not below this one; −1 if that is not known
+
+	To Target // Add sets it
+	Result
+
+	writer  *Writer
+	header  wire.BatchHeader
+	inFrame bool // Batch is still a part of the request's frame
+	waits   bool // it counts in Set.waitingBytes
+}
+
+// Header returns the header with which the part has come.
+func (p *Part) Header() *wire.BatchHeader { return &p.header }
+
+// Result is the outcome of a part.
+type Result struct {
+	Outcome core.Outcome
+	// Response is the broker's, narrowed to the part. The details of an error may have the brokers' own addresses.
+	Response wire.PartitionResponse
+	Resent   bool  // its batch was sent more than once
+	Lost     bool  // a response to it was lost
+	Together bool  // all parts have failed with this error
+	Newest   int64 // the newest timestamp in its batch
+}
+
+// Target is a partition, and how the client writes to it.
+type Target struct {
+	topics.Partition
+	Name    string   // "" if the topic is unknown
+	TopicID [16]byte // zero if it is unknown
+	Version int16    // of the client's Produce requests
+}
+
+// Writer writes one client's batches to one partition.
+type Writer struct {
+	Target
+	core core.Writer[*Part, wire.PartitionResponse]
+	route
+
+	producer *producer // nil before the first epoch
+	handles  uint64    // topics.Table.Version when the topic's handle was looked up
+
+	added, answered uint64 // parts so far; a part counts as answered once Done has returned
+	unheard         int    // how many parts in the core have a client that uses acks=0
+	lastOffset      int64  // of the last stored part, or −1
+	busyAt          int    // its index in Set.busy, or −1
+	isReady         bool   // it is in Set.ready
+	isSearching     bool
+	lowersAcks      bool   // see respond
+	holds           []*Set // see Hold
+	lag             lag
+
+	// The requests that had arrived at failedAt get the error failure.
+	failure  *wire.PartitionResponse
+	failedAt step.Mark
+
+	stored int    // for the status page: how many parts are stored
+	used   uint32 // and when the last one came
+}
+
+// Set holds the writers of one connection.
+type Set struct {
+	cfg    *Config
+	client *step.Client
+	conn   Conn
+	owner  Owner // nil if there is no client
+
+	// writers is changed only by the goroutine that reads the requests, which may read it without the lock.
+	writers map[topics.Partition]*Writer
+	last    *Writer // the result of the last Find
+	swept   int     // how many writers the last sweep has left
+	used    atomic.Bool
+
+	busy  []*Writer // those that have parts
+	ready []*Writer // those that may be able to send
+	home  *link     // the client's upstream connection; nil once it has broken
+	links []*link   // the set's own connections
+
+	producer *producer // for new epochs; nil if a new one is needed
+	leasing  bool
+
+	waitingBytes int
+	isAwaited    bool  // the goroutine that reads the requests waits for a change
+	isFar        bool  // Kafka is far away
+	storedAt     int64 // when the last part was stored
+	posted       bool  // FlushSoon has to be called
+	mustGiveUp   bool  // GiveUp has to be called
+
+	done       []*Part // their owners are still to be told
+	spareDone  []*Part
+	delivering bool
+
+	timer    *time.Timer
+	timerAt  int64 // when it fires; 0 if it is not set
+	locating chan struct{}
+
+	gone        bool // the client has closed its connection
+	isAbandoned bool // nothing more is sent, since the connection is about to end
+	leftDoubts  bool // parts have failed that may be stored
+	closed      bool
+	ctx         context.Context // ends at Close
+	cancel      context.CancelFunc
+	running     sync.WaitGroup
+}
+
+// Init prepares s for a client. The caller must call Close.
+func (s *Set) Init(cfg *Config, client *step.Client, conn Conn, owner Owner) {
+	s.cfg, s.client, s.conn, s.owner = cfg, client, conn, owner
+}
+
+// start prepares s for its first writer. Most connections never have one. The lock is held.
+func (s *Set) start() {
+	s.writers = make(map[topics.Partition]*Writer)
+	s.ctx, s.cancel = context.WithCancel(s.client.Ctx)
+	if s.conn.HasUpstream() {
+		s.home = &link{set: s, node: s.client.Endpoint.Node, isHome: true, isOpen: true}
+	}
+	s.used.Store(true)
+}
+
+// IsUsed reports whether the set has ever had a writer. Any goroutine may call it.
+func (s *Set) IsUsed() bool { return s.used.Load() }
+
+// Find returns the writer of a partition, or nil. Only the goroutine that reads the requests may call it.
+func (s *Set) Find(at topics.Partition) *Writer {
+	if s.last == nil || s.last.Partition != at {
+		s.last = s.writers[at]
+	}
+	return s.last
+}
+
+// Open returns the writer for a target, and creates it if there is none. handles is the value of topics.Table.Version
+// when the topic's handle was looked up. Only the goroutine that reads the requests may call it.
+func (s *Set) Open(to Target, handles uint64) *Writer {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if w := s.Find(to.Partition); w != nil {
+		w.Name, w.TopicID, w.Version = to.Name, to.TopicID, to.Version
+		return w
+	}
+	if s.writers == nil {
+		s.start()
+	}
+	w := newWriter(s.cfg, to)
+	w.handles = handles
+	s.producer.handOn(w)
+	s.writers[to.Partition] = w
+	return w
+}
+
+func newWriter(cfg *Config, to Target) *Writer {
+	w := &Writer{Target: to, lastOffset: -1, busyAt: -1, route: route{leader: -1, leaderEpoch: -1}}
+	w.core.Serial = cfg.Dialer.Emulates()
+	return w
+}
+
+// parts holds unused parts.
+var parts = sync.Pool{New: func() any { return new(Part) }}
+
+// Add queues a copy of p. The lock is held. Afterwards the caller must call Send, and then Deliver.
+func (s *Set) Add(w *Writer, p *Part) {
+	part := parts.Get().(*Part)
+	*part = *p
+	part.writer, part.inFrame, part.waits = w, p.Request != nil && !p.IsCopy, true
+	part.To = w.Target
+	part.header, _ = wire.PeekBatch(p.Batch)
+	if p.Chunk != nil {
+		p.Chunk.Retain()
+	}
+	s.waitingBytes += len(p.Batch)
+	w.added++
+	w.used = s.cfg.Clock.Seconds()
+	if p.isUnheard() {
+		w.unheard++
+	}
+	if w.busyAt < 0 {
+		w.busyAt, s.busy = len(s.busy), append(s.busy, w)
+	}
+	w.core.Add(s.describe(part))
+	s.allowRetries(w)
+	if failure := s.failureOf(w); failure != nil {
+		s.fail(w, *failure)
+		return
+	}
+	s.markReady(w)
+}
+
+// isUnheard reports whether the part's client uses acks=0.
+func (p *Part) isUnheard() bool { return p.Request != nil && p.Request.Acks0 }
+
+// allowRetries tells the core whether it may send again. A client that has gone may have written newer values
+// elsewhere. But one with acks=0 expects that all it has sent is stored. A client's own login reaches no other broker.
+func (s *Set) allowRetries(w *Writer) {
+	w.core.Retries = !s.client.SASLPassthrough.Load() && w.Name != "" && (!s.gone || w.unheard > 0)
+}
+
+// failureOf returns the error for the current request's batch, if the request had arrived when the writer failed.
+// Otherwise it returns nil. So a batch does not overtake those that the client will send again.
+func (s *Set) failureOf(w *Writer) *wire.PartitionResponse {
+	if s.closed {
+		return &lost
+	}
+	if w.failure != nil && !s.gone && s.conn.HasPassed(w.failedAt) {
+		w.failure = nil
+	}
+	return w.failure
+}
+
+// Failure returns the error that Add would give to a part at once, or nil.
+func (s *Set) Failure(w *Writer) *wire.PartitionResponse {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	return s.failureOf(w)
+}
+
+const (
+	// Brokers forget a producer after a day, counted from the timestamps of its last batch.
+	trustedAge = 12 * time.Hour
+	// They may forget it sooner, if its records are deleted.
+	trustedIdleness = 10 * time.Minute
+
+	codecBits = 7 // of a batch's attributes
+)
+
+// describe returns what the core needs to know of a part.
+func (s *Set) describe(p *Part) core.Part[*Part] {
+	h := &p.header
+	since := s.cfg.Clock.Now()
+	if p.Request != nil {
+		since = p.Request.Since
+	}
+	left := time.UnixMilli(h.MaxTimestamp).Add(trustedAge).Sub(s.cfg.Clock.After(since, 0))
+	c := core.Part[*Part]{
+		Of: p, Origin: p.Origin, Records: h.RecordCount, Bytes: len(p.Batch), Compressed: h.Attributes&codecBits != 0,
+		Remembered: since + int64(max(0, min(left, trustedIdleness))), Stamp: p.Stamp, Before: p.Before,
+	}
+	if h.Attributes&^codecBits != 0 {
+		c.MaxParts = 1
+	}
+	return c
+}
+
+func (s *Set) markReady(w *Writer) {
+	if !w.isReady {
+		w.isReady, s.ready = true, append(s.ready, w)
+	}
+}
+
+// change calls f under the lock, and then does all that follows from it. It is for goroutines other than those of the
+// client's connection.
+func (s *Set) change(f func()) {
+	s.conn.Lock()
+	f()
+	s.Send()
+	if s.finish() {
+		s.conn.FlushResponses()
+	}
+}
+
+// background runs f in a goroutine for which Close waits. The lock is held.
+func (s *Set) background(f func()) {
+	if !s.closed {
+		s.running.Go(f)
+	}
+}
+
+// Close fails all parts, closes the set's own connections, and hands its producer id on. The client's upstream
+// connection must have ended.
+func (s *Set) Close() {
+	if !s.IsUsed() {
+		return
+	}
+	s.conn.Lock()
+	s.closed = true
+	s.cancel()
+	if s.timer != nil {
+		s.timer.Stop()
+	}
+	for len(s.busy) > 0 {
+		s.fail(s.busy[0], lost)
+	}
+	if s.home != nil {
+		s.home.end()
+	}
+	s.finish()
+	s.running.Wait()
+	s.releaseProducer()
+}
