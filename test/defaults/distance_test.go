@@ -13,28 +13,40 @@ import (
 // producer writes to one partition, so that many of its requests are on their way there.
 const far = 70 * time.Millisecond
 
+const near, farthest = 2 * time.Millisecond, 200 * time.Millisecond
+
 // Nothing goes wrong, and the producers send for long enough that a backlog would show.
 func TestDistantKafka(t *testing.T) {
 	onlyInFull(t)
-	st := startStage(t, setting{libraries: chosen(t), brokers: 1, away: far, replicas: onFirstBroker})
-	st.play(t, situation{rounds: 2, faultless: true, strike: func(t *testing.T, pairs []*pair) {
-		defer st.steadily(t, pairs, 200)()
-		time.Sleep(5 * time.Second)
-	}})
-	st.recount(t)
+	for _, away := range []time.Duration{far, farthest} {
+		t.Run(away.String(), func(t *testing.T) {
+			st := startStage(t, setting{libraries: chosen(t), brokers: 1, away: away, replicas: onFirstBroker})
+			st.play(t, situation{rounds: 2, faultless: true, strike: func(t *testing.T, pairs []*pair) {
+				defer st.steadily(t, pairs, 200)()
+				time.Sleep(5 * time.Second)
+			}})
+			st.recount(t)
+		})
+	}
 }
 
 func onFirstBroker(all []*kafka.Broker, _ bool) [][]int32 { return [][]int32{{all[0].ID}} }
 
-func TestDistantLeadersMove(t *testing.T) {
+func TestDistantLeadersFail(t *testing.T) {
 	onlyInFull(t)
-	st := startStage(t, setting{libraries: chosen(t), brokers: 3, away: far, replicas: func(all []*kafka.Broker, _ bool) [][]int32 {
-		return spread(all)[:1]
-	}})
-	l := &leaders{stage: st, order: st.cluster.Brokers()}
-	run(t, "elections", l.elections)
-	run(t, "rolling restart", l.rollingRestart)
-	st.recount(t)
+	onePartition := func(all []*kafka.Broker, _ bool) [][]int32 { return spread(all)[:1] }
+	for _, away := range []time.Duration{near, far, farthest} {
+		t.Run(away.String(), func(t *testing.T) {
+			st := startStage(t, setting{libraries: chosen(t), brokers: 3, away: away, raisesAcks0: true, replicas: onePartition})
+			l := &leaders{stage: st, order: st.cluster.Brokers()}
+			run(t, "elections", l.elections)
+			run(t, "rolling restart", l.rollingRestart)
+			run(t, "killed", l.killed)
+			run(t, "frozen", l.frozen)
+			run(t, "cut connections", l.cutConnections)
+			st.recount(t)
+		})
+	}
 }
 
 // steadily gives the pairs further messages until stop is called, at a rate per second. Unlike feed,
@@ -76,7 +88,7 @@ func (l *leaders) electLast(t *testing.T) {
 
 // elections has three preferred leader elections in each round. No broker ends, and no answer is lost.
 func (l *leaders) elections(t *testing.T) {
-	l.play(t, situation{rounds: 3, movesLeaders: true, strike: func(t *testing.T, pairs []*pair) {
+	l.play(t, situation{rounds: 3, movesLeaders: true, isHidden: true, strike: func(t *testing.T, pairs []*pair) {
 		defer l.steadily(t, pairs, movingRate)()
 		for range 3 {
 			time.Sleep(margin)
@@ -89,12 +101,44 @@ func (l *leaders) elections(t *testing.T) {
 // rollingRestart restarts the leader in each round. An election then makes the broker lead whose
 // turn is next.
 func (l *leaders) rollingRestart(t *testing.T) {
-	l.play(t, situation{rounds: len(l.order), movesLeaders: true, strike: func(t *testing.T, pairs []*pair) {
+	l.play(t, situation{rounds: len(l.order), movesLeaders: true, isHidden: true, strike: func(t *testing.T, pairs []*pair) {
 		defer l.steadily(t, pairs, movingRate)()
 		time.Sleep(margin)
 		must(t, l.order[0].Stop())
 		must(t, l.order[0].Start())
 		l.electLast(t)
 		time.Sleep(margin)
+	}})
+}
+
+// replaced is the time after which another broker leads in place of one that has stopped without a word.
+const replaced = 13 * time.Second
+
+func (l *leaders) killed(t *testing.T) {
+	l.replace(t, (*kafka.Broker).Kill, func(b *kafka.Broker) { must(t, b.Start()) })
+}
+
+func (l *leaders) frozen(t *testing.T) { l.replace(t, (*kafka.Broker).Pause, (*kafka.Broker).Resume) }
+
+// replace stops the leader in each round, until another one has taken over.
+func (l *leaders) replace(t *testing.T, stop, start func(*kafka.Broker)) {
+	l.play(t, situation{rounds: 1, movesLeaders: true, isHidden: true, strike: func(t *testing.T, pairs []*pair) {
+		defer l.steadily(t, pairs, movingRate)()
+		time.Sleep(margin)
+		stop(l.order[0])
+		time.Sleep(replaced)
+		start(l.order[0])
+		l.electLast(t)
+	}})
+}
+
+// cutConnections resets all connections to the brokers three times in each round.
+func (l *leaders) cutConnections(t *testing.T) {
+	l.play(t, situation{rounds: 2, isHidden: true, strike: func(t *testing.T, pairs []*pair) {
+		defer l.steadily(t, pairs, movingRate)()
+		for range 3 {
+			time.Sleep(2 * margin)
+			l.distance.Cut()
+		}
 	}})
 }

@@ -3,7 +3,8 @@
 // Real client libraries run with nothing set but their bootstrap server, on real Kafka with node
 // ids from 1001. Each library has an Oncegate of its own, and a twin that gets the same messages
 // and goes straight to Kafka. Both go through everyday situations, and referee.go compares what
-// they have suffered. Only -full compares order, last values and waits, and has a distant Kafka.
+// they have suffered. If only brokers fail, the producer behind Oncegate must suffer nothing. Only
+// -full compares order, last values and waits, and has a distant Kafka.
 //
 //	go test ./test/defaults                        # four libraries, each situation once
 //	go test ./test/defaults -full                  # all libraries and situations, each more often

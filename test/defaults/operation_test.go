@@ -35,7 +35,7 @@ func run(t *testing.T, name string, play func(*testing.T)) {
 // rollingRestart restarts one broker in each round, and gives it its partitions back.
 func (st *stage) rollingRestart(t *testing.T) {
 	brokers, turn := st.cluster.Brokers(), 0
-	st.play(t, situation{rounds: len(brokers) * times(2), movesLeaders: true, strike: func(t *testing.T, _ []*pair) {
+	st.play(t, situation{rounds: len(brokers) * times(2), movesLeaders: true, isHidden: true, strike: func(t *testing.T, _ []*pair) {
 		b := brokers[turn%len(brokers)]
 		turn++
 		must(t, b.Stop())
@@ -47,7 +47,7 @@ func (st *stage) rollingRestart(t *testing.T) {
 // addBroker starts a fourth broker, and moves partitions to it. If there are further rounds, the
 // one before makes room first.
 func (st *stage) addBroker(t *testing.T) {
-	st.play(t, situation{rounds: 1, movesLeaders: true, strike: func(t *testing.T, _ []*pair) {
+	st.play(t, situation{rounds: 1, movesLeaders: true, isHidden: true, strike: func(t *testing.T, _ []*pair) {
 		if brokers := st.cluster.Brokers(); len(brokers) > 3 {
 			st.balance(t, brokers[:3])
 			must(t, st.cluster.Remove(brokers[3]))
@@ -62,7 +62,7 @@ func (st *stage) addBroker(t *testing.T) {
 // first broker goes first. Further rounds take the newest, so that two bootstrap servers stay.
 func (st *stage) replaceBroker(t *testing.T) {
 	order := slices.Clone(st.cluster.Brokers())
-	st.play(t, situation{rounds: times(2), movesLeaders: true, strike: func(t *testing.T, _ []*pair) {
+	st.play(t, situation{rounds: times(2), movesLeaders: true, isHidden: true, strike: func(t *testing.T, _ []*pair) {
 		must(t, st.cluster.Remove(order[0]))
 		var err error
 		order[0], err = st.cluster.Add()

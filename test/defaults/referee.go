@@ -62,7 +62,9 @@ type referee struct {
 	habits
 	// thorough: it judges waits too, and one better round doesn't end a suspicion. That takes more
 	// rounds, and a machine that is not too busy.
-	thorough  bool
+	thorough bool
+	// strict: the producer must suffer no harm at all, whatever its twin does.
+	strict    bool
 	least     int           // rounds before a suspicion can end
 	faultless bool          // see situation
 	away      time.Duration // a round trip to Kafka
@@ -76,6 +78,7 @@ type verdict struct {
 
 // judge returns the verdict on the rounds so far.
 //
+// A strict referee allows no harm. For the others, the twin is the measure.
 // Where harm doesn't depend on chance, one round that is worse than the twin's is a fault. An
 // acknowledged message that is lost is a fault even if the twin has lost more. Harm that depends on
 // chance is judged by weigh, with as many rounds as that needs. Waits always depend on chance.
@@ -96,11 +99,11 @@ func (ref referee) judge(rounds []round) (v verdict) {
 		for i, r := range rounds {
 			through, twin := m.of(r.counted(ref.habits)), m.of(r.twin)
 			excess[i] = through - twin
-			if !m.byChance && (through > twin || m.never && through > 0) {
+			if ref.strict && through > 0 || !m.byChance && (through > twin || m.never && through > 0) {
 				v.faults = append(v.faults, fmt.Sprintf("round %d: %d %s through Oncegate, %d with Kafka alone", i+1, through, m.name, twin))
 			}
 		}
-		if m.byChance {
+		if m.byChance && !ref.strict {
 			ref.weigh(&v, "more "+m.name+" through Oncegate than with Kafka alone", excess)
 		}
 	}
@@ -112,11 +115,13 @@ func (ref referee) judge(rounds []round) (v verdict) {
 }
 
 // judgeWaits allows twice the twin's longest wait. Without a fault, the p99 may be the twin's plus
-// two round trips, plus a fifth. A twin with acks=1 counts as if it had waited for the replicas, too.
+// two round trips, plus a fifth, and the median the twin's plus a fifth.
+// A twin with acks=1 counts as if it had waited for the replicas, too.
 func (ref referee) judgeWaits(v *verdict, rounds []round) {
 	twice := func(wait time.Duration) time.Duration { return 2 * max(wait, noticeable) }
 	bound := func(wait time.Duration) time.Duration { return (wait + 2*ref.away) * 6 / 5 }
-	var longest, p99 []int
+	nearly := func(wait time.Duration) time.Duration { return max(wait, noticeable) * 6 / 5 }
+	var longest, p99, median []int
 	for _, r := range rounds {
 		alone := r.twinWaits.longest
 		if ref.leaderOnly {
@@ -124,10 +129,12 @@ func (ref referee) judgeWaits(v *verdict, rounds []round) {
 		}
 		longest = append(longest, beyond(twice, r.throughWaits.longest, alone))
 		p99 = append(p99, beyond(bound, r.throughWaits.p99, r.twinWaits.p99))
+		median = append(median, beyond(nearly, r.throughWaits.median, r.twinWaits.median))
 	}
 	ref.weigh(v, "the longest wait through Oncegate is over twice that with Kafka alone", longest)
 	if ref.faultless {
 		ref.weigh(v, "the p99 wait through Oncegate is over its bound", p99)
+		ref.weigh(v, "the median wait through Oncegate is over a fifth longer", median)
 	}
 }
 

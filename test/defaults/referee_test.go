@@ -191,3 +191,17 @@ func TestJudgeAndChance(t *testing.T) {
 		}
 	}
 }
+
+// If only brokers fail, one harmed message is a fault, however many the twin has.
+func TestStrictReferee(t *testing.T) {
+	for _, x := range []harm{{duplicates: 1}, {errors: 1}, {disorder: 1}, {stale: 1}, {losses: 1}} {
+		rounds := []round{{through: x, twin: x.plus(x)}}
+		ref := referee{habits: habits{reorders: true, impatient: true, noAcks: true}}
+		if v := ref.judge(rounds); len(v.faults) > 0 {
+			t.Errorf("control, %v: %v", x, v.faults)
+		}
+		if ref.strict = true; len(ref.judge(rounds).faults) != 1 {
+			t.Errorf("%v: %+v", x, ref.judge(rounds))
+		}
+	}
+}

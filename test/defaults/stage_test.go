@@ -27,10 +27,12 @@ func (p *pair) sides() []*side { return []*side{p.through, p.twin} }
 // stage is a cluster on which all pairs produce all the time. That time is cut into phases, and
 // each message belongs to the phase in which its producer got it.
 type stage struct {
-	cluster    *kafka.Growing
-	partitions int // of each topic
-	away       time.Duration
-	pairs      []*pair
+	cluster     *kafka.Growing
+	partitions  int // of each topic
+	away        time.Duration
+	distance    kafka.Distance
+	raisesAcks0 bool
+	pairs       []*pair
 
 	mu    sync.Mutex // held while messages are handed out, so that twins get the same ones
 	phase int
@@ -49,9 +51,10 @@ const (
 
 // setting describes a stage.
 type setting struct {
-	libraries []library
-	brokers   int
-	away      time.Duration // a round trip to Kafka, for Oncegates and twins
+	libraries   []library
+	brokers     int
+	away        time.Duration // a round trip to Kafka, for Oncegates and twins
+	raisesAcks0 bool          // RAISE_ACKS=always
 	// replicas says where a side's partitions are.
 	replicas func(all []*kafka.Broker, twin bool) [][]int32
 }
@@ -59,7 +62,7 @@ type setting struct {
 // startStage returns when all producers work.
 func startStage(t *testing.T, s setting) *stage {
 	libraries, replicas := s.libraries, s.replicas
-	st := &stage{away: s.away, cluster: kafka.StartGrowing(kafka.LogsFirst(t), kafka.Options{Version: kafka.V44, Brokers: s.brokers, Config: map[string]string{
+	st := &stage{away: s.away, raisesAcks0: s.raisesAcks0, cluster: kafka.StartGrowing(kafka.LogsFirst(t), kafka.Options{Version: kafka.V44, Brokers: s.brokers, Config: map[string]string{
 		// Kafka's own defaults. With less, a busy machine causes faults that no test has asked for.
 		"broker.session.timeout.ms": "9000",
 		"replica.lag.time.max.ms":   "30000",
@@ -76,7 +79,7 @@ func startStage(t *testing.T, s setting) *stage {
 	for _, l := range libraries {
 		base, err := kafka.FreePorts(brokerPorts)
 		must(t, err)
-		g := gate.Start(kafka.LogsFirst(t), *binary, bootstrap, "127.0.0.1", "LOG_LEVEL=info",
+		g := gate.Start(kafka.LogsFirst(t), *binary, bootstrap, "127.0.0.1", "LOG_LEVEL=info", "RAISE_ACKS="+map[bool]string{false: "on", true: "always"}[s.raisesAcks0],
 			fmt.Sprint("BROKER_LISTEN_BASE=", base), fmt.Sprint("BROKER_LISTEN_COUNT=", brokerPorts))
 		st.pairs = append(st.pairs, &pair{library: l, gate: g})
 	}
@@ -95,7 +98,7 @@ func (st *stage) moveAway(t *testing.T) []string {
 	if st.away == 0 {
 		return st.cluster.Bootstrap()
 	}
-	var distance kafka.Distance
+	distance := &st.distance
 	distance.Set(st.away)
 	t.Cleanup(distance.Close)
 	for _, b := range st.cluster.Brokers() {
@@ -200,6 +203,7 @@ type situation struct {
 	rounds       int // at least
 	movesLeaders bool
 	gateDown     bool
+	isHidden     bool // only brokers or the way to them fail, so a producer must see nothing but a delay
 	faultless    bool // nothing but the distance holds messages up
 	// strike causes the fault, and returns when it is over. The pairs are those that still need a verdict.
 	strike func(t *testing.T, pairs []*pair)
@@ -233,7 +237,9 @@ func (st *stage) try(t *testing.T, s situation, convict func(fault string)) {
 			if failed[p] {
 				continue
 			}
-			v := referee{habits: p.habits, thorough: *full, least: s.rounds, faultless: s.faultless, away: st.away}.judge(rounds[p])
+			ref := referee{habits: p.habits, thorough: *full, least: s.rounds, faultless: s.faultless, away: st.away}
+			ref.strict = s.isHidden && (!p.noAcks || st.raisesAcks0)
+			v := ref.judge(rounds[p])
 			for _, fault := range v.faults {
 				faults = append(faults, p.Name+": "+fault)
 			}

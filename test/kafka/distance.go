@@ -22,6 +22,7 @@ type Distance struct {
 
 	mu        sync.Mutex
 	listeners []net.Listener
+	open      sync.Map // the clients' connections
 }
 
 // Traffic is what has passed a Distance.
@@ -69,9 +70,19 @@ func (d *Distance) Close() {
 	}
 }
 
+// Cut resets all open connections. The requests on their way still arrive, but their answers don't.
+func (d *Distance) Cut() {
+	for client := range d.open.Range {
+		client.(*net.TCPConn).SetLinger(0)
+		client.(*net.TCPConn).Close()
+	}
+}
+
 // carry serves one connection until the broker ends it.
 func (d *Distance) carry(client *net.TCPConn, target string) {
 	defer client.Close()
+	d.open.Store(client, nil)
+	defer d.open.Delete(client)
 	broker, err := net.Dial("tcp", target)
 	if err != nil {
 		client.SetLinger(0) // a reset is closest to a refused connection

@@ -122,7 +122,7 @@ func (b *book) verify() {
 		b.verifyReplay()
 		return
 	}
-	var lost, old, order, twice finding
+	var lost, old, order, twice, failed finding
 	for _, key := range slices.Sorted(maps.Keys(b.rows)) {
 		row := b.rows[key]
 		shareCopies(row)
@@ -145,6 +145,9 @@ func (b *book) verify() {
 			} else if len(newer) > 0 {
 				b.overtaken++
 			}
+			if len(m.tries) > 1 && m.of.isShielded() {
+				failed.add(m)
+			}
 			b.w.sum.duplicates += len(m.offsets) - 1
 			if b.w.dedup && len(m.offsets)-1 > allowedDuplicates(m, row) {
 				twice.add(m, m.offsets)
@@ -154,6 +157,7 @@ func (b *book) verify() {
 	lost.report(b.w, "lost: %d keys lack a message in the log, such as %v")
 	old.report(b.w, "old: %d keys have a wrong last value; one ends with %v instead of %v")
 	order.report(b.w, "order: %d messages lie behind a newer one with their key, such as %v at %v behind %v at %v")
+	failed.report(b.w, "failed: the client had to send %d messages again, such as %v")
 	twice.report(b.w, "twice: %d messages have more copies than the promise allows, such as %v at %v")
 }
 
@@ -189,9 +193,14 @@ func replaced(m *message, row []*message) bool {
 	})
 }
 
+// isShielded reports whether a stream must get from Oncegate what an idempotent producer gets from Kafka.
+func (s *stream) isShielded() bool {
+	return s.w.dedup && !s.w.direct && !s.plan.idempotent && !s.plan.noAcks && s.w.plan.hidesFaults()
+}
+
 // mayOvertake reports whether the promise allows that y lies in front of the older message x.
 func mayOvertake(y, x *message) bool {
-	if x.of.plan.idempotent {
+	if x.of.plan.idempotent || x.of.isShielded() {
 		return false
 	}
 	// The client has sent x again after its last try of y.
@@ -233,7 +242,7 @@ func allowedDuplicates(m *message, row []*message) int {
 	switch {
 	case m.isStoredAgain(), followsSecondCopy(m, row): // also if it came only once, in a slot that had to be read back
 		return retries + 1
-	case m.of.plan.idempotent:
+	case m.of.plan.idempotent, m.of.isShielded():
 		return 0
 	case hasRule && !m.hasID(): // it is stored each time
 		return retries

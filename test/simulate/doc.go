@@ -66,6 +66,7 @@
 //     last ones. mayOvertake has the exceptions.
 //   - old: each record key ends with the application's last value, with the same exceptions.
 //   - twice: a message is stored once. allowedDuplicates has the exceptions.
+//   - failed: if only brokers fail (hidesFaults), the client sends nothing again, and none of these exceptions applies.
 //
 // In some plans the rule changes while idempotent producers write, and the old one would lose all later messages.
 // In others Oncegate loses its ids, and programs send a compacted topic's messages again (rules_test.go).

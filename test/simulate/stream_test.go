@@ -252,6 +252,13 @@ func (s *stream) answered(l *streamLink, batch []*message, answer kmsg.ProduceRe
 		s.lose(p, l.broker)
 	case codeTimedOut, codeNotEnoughReplicas, codeNotEnoughAfter:
 	case codeOutOfOrder:
+		// A producer may send five more batches while it retries an older one that is stored. Kafka has then forgotten
+		// that one, and refuses it (KAFKA-9199).
+		if w.direct && s.plan.idempotent && len(batch[0].offsets) > 0 {
+			s.left -= len(batch)
+			w.book.acknowledged(batch, -1)
+			return
+		}
 		missing := func(m *message) bool { return m.done == 0 }
 		if !s.plan.idempotent || !slices.ContainsFunc(p.messages[:batch[0].place], missing) {
 			w.violate("refused: %s: OUT_OF_ORDER_SEQUENCE_NUMBER for %s, although no earlier batch is missing", l.conn.name, batch[0])

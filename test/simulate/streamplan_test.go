@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // setting is what a plan with streams says about Kafka and the store.
@@ -219,6 +220,21 @@ func drawEmulated(seed uint64) plan {
 func (p plan) onlyElections() bool {
 	other := func(f fault) bool { return f.action != elect && f.action != rollBroker }
 	return len(p.faults) > 0 && !slices.ContainsFunc(p.faults, other)
+}
+
+// hidesFaults reports whether Oncegate must keep all faults of a plan from its clients. That holds for the faults of
+// brokers and of the way to them, if the topic has no rule and Oncegate has a login of its own.
+func (p plan) hidesFaults() bool {
+	reachesClient := func(f fault) bool {
+		switch f.action {
+		case resetUpstream, strayUpstream, slow, restartBroker, moveLeader, elect, rollBroker:
+			return false
+		case refuse, failAfter:
+			return f.code != wire.NotLeaderOrFollower && f.code != wire.RequestTimedOut
+		}
+		return true
+	}
+	return p.keys.place == noKeys && !p.setting.logins && !p.setting.emulated && !slices.ContainsFunc(p.faults, reachesClient)
 }
 
 // simplerStreams returns the plans in which one thing about the streams or the setting is simpler.

@@ -10,7 +10,6 @@ import (
 )
 
 var (
-	goalsFlag  = flag.Bool("goals", false, "TestStreams also checks the goals that Oncegate misses in some plans; see missesGoals")
 	traceFlag  = flag.Bool("trace", false, "TestStreams, TestStreamPlans and TestKafkaAlone print the trace of each run")
 	shrinkFlag = flag.Bool("shrink", false, "TestStreams reduces each plan that fails")
 )
@@ -53,17 +52,14 @@ func check(t *testing.T, p plan, o options) *world {
 	return w
 }
 
-// missesGoals reports whether Oncegate is known to be slower than the twin's bounds allow in some plans like p.
-// All else is checked for them, too.
+// missesGoals reports whether Oncegate is known to be slower than the twin's bounds allow in some plans like p. They all
+// have a rule. All else is checked for them, too.
 //
 //   - After an election, a retry with ids costs two round trips more, and further ones if some records have no id.
-//   - Without a rule, a retry costs two to four round trips more. If Kafka is far away, the next election can
-//     come within them, and the messages wait through both.
 //   - With a shared store, an idempotent producer's batches are not joined if records without an id are equal.
 func missesGoals(p plan) bool {
 	equalTombstones := func(s streamPlan) bool { return s.idempotent && s.tombstones > 0 && !s.tombstoneIDs && s.keys > 0 }
-	overlap := len(p.faults) > 1 && faultGap <= 10*p.setting.kafka
-	return p.onlyElections() && (p.keys.place != noKeys || overlap) || p.keys.place == inStore && slices.ContainsFunc(p.streams, equalTombstones)
+	return p.onlyElections() && p.keys.place != noKeys || p.keys.place == inStore && slices.ContainsFunc(p.streams, equalTombstones)
 }
 
 // In each plan with streams, the invariants of the package comment must hold.
@@ -73,7 +69,7 @@ func TestStreams(t *testing.T) {
 			runs, broken := 0, make(map[string][]uint64)
 			eachStreamPlan(kind, func(p plan) {
 				runs++
-				o := options{mayBeSlow: missesGoals(p) && !*goalsFlag}
+				o := options{mayBeSlow: missesGoals(p)}
 				w := check(t, p, o)
 				for _, invariant := range w.invariants() {
 					broken[invariant] = append(broken[invariant], p.seed)
