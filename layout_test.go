@@ -39,7 +39,7 @@ var allowed = map[string]string{
 	"internal/audit/export":               "audit fields identity scan",
 	"internal/audit/fields":               "identity match",
 	"internal/audit/referee":              "audit",
-	"internal/audit/scan":                 "audit identity match records",
+	"internal/audit/scan":                 "audit fields identity match records",
 	"internal/audit/suggest":              "audit fields identity match",
 	"internal/backoff":                    "",
 	"internal/certs":                      "properties secrets",

@@ -20,7 +20,7 @@ import (
 const (
 	auditClean  = 0
 	auditFound  = 1
-	auditFailed = 2 // it could not run, or did not finish
+	auditFailed = 2 // it could not run, did not finish, or found no id to compare
 
 	suggestedNone = 1 // with --suggest: a topic got no rule
 )
@@ -56,6 +56,9 @@ func runChecks(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (co
 		if result.Found(kind) > 0 {
 			code = auditFound
 		}
+	}
+	if code == auditClean && result.FoundNoID() && f.failOn[scan.DuplicateByKey] {
+		code = auditFailed
 	}
 	if f.json {
 		return code, printAuditJSON(stdout, result)

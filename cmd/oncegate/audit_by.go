@@ -17,7 +17,7 @@ func (f *auditFlags) parseBy(by string) error {
 	o := &f.options
 	if by == "" {
 		o.Sequence = true
-		o.Plain = o.KeyHeader == "" // otherwise the id shows duplicates
+		o.Content = o.KeyHeader == "" // otherwise the id shows duplicates
 		return nil
 	}
 	hasHeaderFlag, byHeader := o.KeyHeader != "", false
@@ -40,7 +40,7 @@ func (f *auditFlags) parseBy(by string) error {
 		default:
 			id, err := identity.Parse(strings.TrimPrefix(word, "rule:"))
 			if err != nil {
-				return fmt.Errorf("--by: %q isn't sequence, content, header:NAME or key, nor another identity: %w", word, err)
+				return fmt.Errorf("--by: %q is neither sequence nor content, nor an identity: %w", word, err)
 			}
 			if o.Identity != nil && o.Identity.String() != id.String() {
 				return fmt.Errorf("--by %s: only one identity can be checked; for an id of several parts, join them by +", by)

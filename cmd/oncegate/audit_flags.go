@@ -20,7 +20,7 @@ import (
 const auditUsage = `oncegate audit reads a topic and reports duplicates, gaps and reordering.
 
   oncegate audit --brokers localhost:9092 --topic orders
-  oncegate audit --topic orders --by sequence,content --since 24h --json
+  oncegate audit --topic orders --since 24h --json
   oncegate audit --topic orders --by json:order.id+json:type
   oncegate audit --topic payments --by json:id --list csv > doubled.csv
   oncegate audit --command-config client.properties --topic orders --since 7d
@@ -28,9 +28,9 @@ const auditUsage = `oncegate audit reads a topic and reports duplicates, gaps an
 TLS and the login have the same settings as in the proxy: the variables UPSTREAM_TLS and
 UPSTREAM_SASL_MECHANISM, or the file of --command-config.
 
-Exit code 0: nothing found; 1: something found; 2: the audit could not run.
-Records without a sequence number are compared by content. If equal records
-are intended, use --by sequence.
+Exit code 0: nothing found; 1: something found; 2: the audit could not run, or no record
+has the id that --by names. Without --by, records are compared by sequence number and by
+content. If equal records are intended, use --by sequence.
 
 With --suggest, it looks for the id in a sample of a topic's messages, and prints a
 rule for IDEMPOTENCY_KEYS. The rule says enforce only if all repeats are equal byte for
@@ -85,7 +85,7 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 	set.Func("since", "the `time` to start at: such as 2026-01-31 or 2026-01-31T12:00, in UTC unless it has a zone; or a duration back from now such as 24h or 7d", parseTime(&f.selection.Since))
 	set.Func("until", "the `time` to stop at, in the same form", parseTime(&f.selection.Until))
 	set.BoolVar(&f.selection.ReadCommitted, "read-committed", false, "stop at the last stable offset instead of the high watermark")
-	by := set.String("by", "", "`checks` separated by commas: sequence, content, or an identity as in a rule, such as header:NAME, json:PATH or json:order+json:type; default: sequence, and content for records that have no sequence number")
+	by := set.String("by", "", "`checks` separated by commas: sequence, content, or an identity as in a rule, such as header:NAME, json:PATH or json:order+json:type; default: sequence,content")
 	set.StringVar(&f.options.KeyHeader, "key-header", "", "the `header` whose value identifies a record")
 	deliveries := set.String("delivery-headers", "", "for an identity: further `headers` that mark a new delivery, separated by commas; default: $IDEMPOTENCY_DELIVERY_HEADERS")
 	set.Var(input.Flag(&f.options.Window, input.Duration), "window", "for content and ids: copies count only if their timestamps are at most this `duration` apart; default: always. With --suggest: the rules' usual window; default: $IDEMPOTENCY_WINDOW")

@@ -18,7 +18,7 @@ func running(t *testing.T, of tree, f facts) {
 	k, quit := newKafka(t), freeAddress(t)
 	g := k.gate(t, of, "QUIT_ADDRESS="+quit, "LOG_FORMAT=json", "STATE_DIR="+t.TempDir())
 	// Some metrics and fields show only after a retry or an error.
-	once, twice := message{topic: "plain", producer: 7, value: "once"}, message{topic: "by-content", value: "twice"}
+	once, twice := message{topic: "plain", producer: 7, id: "1", value: "once"}, message{topic: "by-content", value: "twice"}
 	for _, m := range []message{once, once, twice, twice} {
 		send(t, g.Bootstrap(), m)
 	}

@@ -24,7 +24,6 @@ type Options struct {
 	// is a record of its own.
 	Deliveries match.Deliveries
 	Content    bool // duplicates by record key, value and headers
-	Plain      bool // the same, but only among records without a sequence
 
 	// Window limits the checks by id and by content. Copies count as duplicates only if their
 	// timestamps are at most this far apart. 0 means no limit. With an Identity, the time counts from
@@ -58,7 +57,7 @@ type Auditor struct {
 // NewAuditor returns an auditor for the topic's ranges. The caller must close it.
 func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 	var checks int64
-	for _, on := range []bool{o.Sequence, o.checksIDs(), o.Content || o.Plain} {
+	for _, on := range []bool{o.Sequence, o.checksIDs(), o.Content} {
 		checks += count(on)
 	}
 	if checks == 0 {
@@ -81,7 +80,7 @@ func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 		a.rule = newIDCheck(t, &o)
 		a.keys = newDigestSpill(o.TempDir, memory)
 	}
-	if o.Content || o.Plain {
+	if o.Content {
 		a.bodies = newDigestSpill(o.TempDir, memory)
 	}
 	if o.List {
@@ -117,9 +116,9 @@ func (a *Auditor) Add(ctx context.Context, b *audit.Batch) error {
 		a.result.Open += n
 		return nil
 	}
-	for i := range b.Entries {
-		if e := &b.Entries[i]; a.opts.Content || a.opts.Plain && e.Sequence < 0 {
-			if err := a.bodies.add(a.hasher.content(e)); err != nil {
+	if a.bodies != nil {
+		for i := range b.Entries {
+			if err := a.bodies.add(a.hasher.content(&b.Entries[i])); err != nil {
 				return err
 			}
 		}
@@ -158,9 +157,9 @@ func (a *Auditor) Result() (*Result, error) {
 		if err := a.checkDigests(found, a.keys, DuplicateByKey); err != nil {
 			return nil, err
 		}
-		r.Rule = &a.rule.Rule
+		r.Rule = a.rule.result()
 	}
-	if a.opts.Content || a.opts.Plain && r.Unsequenced > 0 {
+	if a.bodies != nil {
 		if err := a.checkDigests(found, a.bodies, DuplicateByContent); err != nil {
 			return nil, err
 		}
@@ -168,6 +167,7 @@ func (a *Auditor) Result() (*Result, error) {
 	r.Counts = found.counts
 	r.Findings = found.list()
 	r.note(a.opts)
+	r.Verdict = audit.Printable(r.judge(a.opts))
 	return r, nil
 }
 

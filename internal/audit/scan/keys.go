@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/records"
 )
@@ -20,10 +21,13 @@ type Rule struct {
 	Conflicts int64 `json:"conflicts"`
 	// InTransactions are committed records. A rule neither leaves them out nor remembers them.
 	InTransactions int64 `json:"in_transactions"`
+	// Names are the headers and fields that the records have, if none has an id.
+	Names []string `json:"names,omitempty"`
 
-	skipsTopic bool  // the topic is compacted, and the identity is not used there
-	deletes    int64 // tombstones that have a record key, and no id
-	lacks      map[identity.Lack]int64
+	withID, withoutID int64 // withoutID does not count tombstones
+	skipsTopic        bool  // the topic is compacted, and the identity is not used there
+	deletes           int64 // tombstones that have a record key, and no id
+	lacks             map[identity.Lack]int64
 }
 
 // checksIDs reports whether the audit looks for duplicates by id.
@@ -36,7 +40,11 @@ type idCheck struct {
 	window      time.Duration // 0: no limit
 	original    digest        // the last record that the rule would have stored
 	hasOriginal bool
+	names       fields.Common // of the first records without an id
 }
+
+// maxNamed is how many records are searched for names.
+const maxNamed = 200
 
 func newIDCheck(t *audit.Topic, o *Options) *idCheck {
 	k := &idCheck{window: o.Window, id: records.Identity{
@@ -81,6 +89,9 @@ func (k *idCheck) read(ctx context.Context, b *audit.Batch) ([]digest, error) {
 		if len(lacking) > 0 && lacking[0].Record == i {
 			k.lacks[lacking[0].Lack]++
 			k.deletes += count(lacking[0].Tombstone && all[i].Key != nil)
+			if !lacking[0].Tombstone {
+				k.addLacking(ctx, &all[i])
+			}
 			lacking = lacking[1:]
 			continue
 		}
@@ -95,7 +106,25 @@ func (k *idCheck) read(ctx context.Context, b *audit.Batch) ([]digest, error) {
 			transactional: b.Transactional,
 		})
 	}
+	k.withID += int64(len(digests))
 	return digests, nil
+}
+
+func (k *idCheck) addLacking(ctx context.Context, r *identity.Record) {
+	k.withoutID++
+	if k.withID == 0 && k.names.Records() < maxNamed {
+		reader := identity.Reader{Registry: k.id.Registry, Topic: k.id.Topic}
+		parts, _ := reader.Candidates(ctx, r) // after an error, only the headers
+		k.names.Add(parts)
+	}
+}
+
+// result must be called after the last add.
+func (k *idCheck) result() *Rule {
+	if k.withID == 0 {
+		k.Names = k.names.Parts()
+	}
+	return &k.Rule
 }
 
 // add takes the digests in sorted order. A repeat does not make the window longer.
@@ -114,7 +143,7 @@ func (k *idCheck) add(d *digest) {
 // notes explains where the rule differs from the findings, and why records have no id. For a check
 // by KeyHeader, it mentions only what is unexpected.
 func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
-	note(o.Identity != nil || r.LeftOut != found, "records that an enforced rule with this id would have left out: %d", r.LeftOut)
+	note(o.Identity != nil && r.withID > 0 || r.LeftOut != found, "records that an enforced rule with this id would have left out: %d", r.LeftOut)
 	note(r.Conflicts > 0, "duplicates by id whose record key or value differs from the original's: %d; if they are messages of their own, a rule with this id loses them", r.Conflicts)
 	note(r.InTransactions > 0 && r.LeftOut != found, "records of committed transactions: %d; rules don't apply to them", r.InTransactions)
 	note(r.skipsTopic, "the topic is compacted: a rule by record key or content is not enforced there, unless it has compacted=enforce")

@@ -12,6 +12,7 @@ import (
 
 // Result holds the findings of an audit.
 type Result struct {
+	Verdict string        `json:"verdict"` // what was found, and what could not be checked
 	Topic   string        `json:"topic"`
 	Cleanup string        `json:"cleanup_policy"` // empty: the broker does not say
 	Ranges  []audit.Range `json:"partitions"`
@@ -63,13 +64,12 @@ func (r *Result) note(o Options) {
 	}
 	compared := "they were not checked for duplicates; --by sequence,content does that"
 	switch {
-	case o.Content || o.Plain:
+	case o.Content:
 		compared = "they were compared by content"
 	case o.checksIDs():
 		compared = "they were compared by id"
 	}
 	note(o.Sequence && r.Unsequenced > 0, "records without a sequence number: %d, from producers without idempotence; %s", r.Unsequenced, compared)
-	note(o.Plain && r.Records > r.Unsequenced, "records with a sequence number: %d; --by sequence,content shows whether the application sent some of them twice", r.Records-r.Unsequenced)
 	note(o.Sequence && r.Compacted(), "the topic is compacted: gaps are normal and don't count")
 	note(o.Sequence && r.Cleanup == "", "the topic's cleanup.policy is unknown (permission DescribeConfigs is missing): if it is compacted, gaps are normal")
 	note(o.Sequence && truncated > 0, "partitions that are not read from offset 0: %d; earlier records are unknown", truncated)
@@ -91,11 +91,13 @@ func (r *Result) String() string {
 	if r.Markers > 0 {
 		fmt.Fprintf(&b, ", transaction markers: %d", r.Markers)
 	}
-	b.WriteString("\n\n")
+	fmt.Fprintf(&b, "\n%s\n\n", r.Verdict)
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintf(w, "\tfound\trecords\t\n")
 	for _, k := range FindingKinds {
-		if c := r.Counts[k]; c != nil {
+		if k == DuplicateByKey && r.FoundNoID() {
+			fmt.Fprintf(w, "%s\t?\t?\t\n", k)
+		} else if c := r.Counts[k]; c != nil {
 			fmt.Fprintf(w, "%s\t%d\t%d\t\n", k, c.Found, c.Records)
 		}
 	}
