@@ -212,6 +212,8 @@ func planOf(cfg *config.Config, report *check.Report) check.Plan {
 			report.Problem(fmt.Sprintf("the rule for %s finds no ids: %v", r.Topics, err), "")
 		} else if doubt := id.Doubt(); doubt != "" {
 			report.Note(doubt, "")
+		} else if id.Has(identity.KindKey) {
+			report.Note(fmt.Sprintf("the rule for %s has the identity key, which is not the record key", r.Topics), identity.KeyMeaning)
 		}
 		plan.Rules = append(plan.Rules, check.Rule{
 			Topics:          string(r.Topics),

@@ -74,8 +74,13 @@ func TestCheckLooksForIDs(t *testing.T) {
 		says  string // "" for no fault
 	}{
 		{"orders json:meta.eventId enforce missing=reject", true, ""},
-		{"orders header:id enforce", true, "none of the newest records of orders has header:id"},
-		{"orders header:100%s enforce", true, "orders has header:100%s, and"},
+		{"orders header:id enforce", false, "none of the newest records of orders has header:id"},
+		{"orders header:id enforce", false, "The records have header:traceparent, json:customer"},
+		{"orders,payments json:id enforce", false, "none of the newest records of orders has json:id"},
+		{"* json:id enforce", true, "none of the newest records of orders has json:id"},
+		{"orders header:100%s observe", true, "orders has header:100%s, and"},
+		{"paymnets json:id enforce", true, "Kafka has the topic payments"},
+		{"payments key observe", true, "for the record key alone, write record-key"},
 		{"orders json:id enforce missing=reject", false, "missing=reject refuses such records"},
 		{"orders json:customer enforce", false, "of an earlier one, but differ in json:meta.eventId"},
 		{"orders json:customer+content enforce", true, ""},
@@ -88,6 +93,25 @@ func TestCheckLooksForIDs(t *testing.T) {
 		checkWith(t, "IDEMPOTENCY_KEYS="+c.rule)
 		if r := checkJSON(t); r.Ready != c.ready || !strings.Contains(faultsOf(r), c.says) || c.says == "" && faultsOf(r) != "[] []" {
 			t.Errorf("%s: want %q:\n%s", c.rule, c.says, &r)
+		}
+	}
+}
+
+// The first line says "Ready" only for rules that were seen working.
+func TestCheckSaysWhatItCouldNotSee(t *testing.T) {
+	k, _ := embedded(t)
+	fill(t, k, "orders", 60, func(i int) *kgo.Record { return order(i % 40) })
+	for rule, says := range map[string][]string{
+		"orders json:meta.eventId enforce": {"Ready.", "20 repeat the id of an earlier one: 20 are equal to it"},
+		"oders json:meta.eventId enforce":  {"Not confirmed.", "applies to none of the topics"},
+		"orders json:id observe":           {"Not confirmed.", "none of the newest records"},
+		"payments json:id enforce":         {"Not confirmed.", "there are no records in payments"},
+	} {
+		checkWith(t, "IDEMPOTENCY_KEYS="+rule)
+		var out strings.Builder
+		code := run(t.Context(), []string{"check", "kafka"}, &out, &out)
+		if code != 0 || !strings.HasPrefix(out.String(), says[0]) || strings.Count(out.String(), says[1]) != 1 {
+			t.Errorf("%s: exit code %d:\n%s", rule, code, &out)
 		}
 	}
 }
@@ -166,9 +190,9 @@ func TestCheckAsksTheRegistry(t *testing.T) {
 		{nil, true, "6 of the newest 6 records have an id"},
 		{[]string{"SCHEMA_REGISTRY_USER=", "SCHEMA_REGISTRY_PASSWORD_FILE=", "SCHEMA_REGISTRY_TOKEN_FILE=" + secret}, true, "6 of the newest 6"},
 		{[]string{"SCHEMA_REGISTRY_USER=", "SCHEMA_REGISTRY_PASSWORD_FILE=", "SCHEMA_REGISTRY_URL=https://me:private@" + registry.Listener.Addr().String()}, true, "6 of the newest 6"},
-		{[]string{"IDEMPOTENCY_KEYS=orders avro:Id enforce"}, true, "they have avro:id"},
+		{[]string{"IDEMPOTENCY_KEYS=orders avro:Id enforce"}, false, "they have avro:id"},
 		{[]string{"SCHEMA_REGISTRY_USER=you"}, false, "401"},
-		{[]string{"SCHEMA_REGISTRY_USER=you", "IDEMPOTENCY_KEYS=orders key enforce"}, true, "401"},
+		{[]string{"SCHEMA_REGISTRY_USER=you", "IDEMPOTENCY_KEYS=orders content enforce window=1h"}, true, "401"},
 		{[]string{"SCHEMA_REGISTRY_TLS_SERVER_NAME=other.invalid"}, false, "certificate"},
 		{[]string{"SCHEMA_REGISTRY_TLS_CA_FILE=" + secret}, false, "SCHEMA_REGISTRY_TLS_CA_FILE"},
 	} {

@@ -26,7 +26,7 @@ func startProxy(t *testing.T) string {
 	ctx, end := context.WithCancel(context.Background())
 	ended := make(chan int, 1)
 	var log strings.Builder
-	go func() { ended <- runServe(ctx, &log) }()
+	go func() { ended <- runServe(ctx, os.Environ(), &log) }()
 	t.Cleanup(func() {
 		end()
 		if code := <-ended; code != 0 {
@@ -41,7 +41,7 @@ func startProxy(t *testing.T) string {
 func starts() bool {
 	ended, end := context.WithCancel(context.Background())
 	end()
-	return runServe(ended, io.Discard) == 0
+	return runServe(ended, os.Environ(), io.Discard) == 0
 }
 
 func fileWith(t *testing.T, text string) string {

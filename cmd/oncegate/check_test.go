@@ -121,7 +121,7 @@ func TestCheckKafka(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		ended := make(chan int, 1)
 		var log strings.Builder
-		go func() { ended <- runServe(ctx, &log) }()
+		go func() { ended <- runServe(ctx, os.Environ(), &log) }()
 		defer func() {
 			end()
 			if code := <-ended; code != 0 {
@@ -219,8 +219,8 @@ func TestCheckFindsWrongSettings(t *testing.T) {
 		{[]string{"LISTEN_SASL_FILE=" + file, "LISTEN_TLS_CERT_FILE=" + file, "LISTEN_TLS_KEY_FILE=" + file, "UPSTREAM_TLS=on", "UPSTREAM_TLS_CA_FILE=" + file},
 			[]string{"UPSTREAM_TLS_CA_FILE", "LISTEN_TLS", "LISTEN_SASL_FILE"}},
 		{[]string{"STAMP=off"}, []string{"STAMP is off"}},
-		{[]string{"IDEMPOTENCY_KEYS=ord*,payments,!orders key enforce; ord*,!orders key observe"}, []string{"rule 2: it is never used"}},
-		{[]string{"IDEMPOTENCY_KEYS=ord*,!orders key enforce"}, []string{"the rule for ord*,!orders applies to none"}},
+		{[]string{"IDEMPOTENCY_KEYS=ord*,payments,!orders key enforce; ord*,!orders header:id observe"}, []string{"rule 2: it is never used"}},
+		{[]string{"IDEMPOTENCY_KEYS=ord*,!orders header:id enforce"}, []string{"the rule for ord*,!orders applies to none"}},
 		{[]string{"IDEMPOTENCY_KEYS=orders, payments key enforce", "IDEMPOTENCY_DELIVERY_HEADERS=a;b"}, []string{"IDEMPOTENCY_DELIVERY_HEADERS=", "without spaces"}},
 		{[]string{"LISTEN_ADDRESS=" + k.ListenAddrs()[0]}, []string{"address already in use"}},
 	} {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 
 	"github.com/oncegate/oncegate/internal/input"
@@ -27,6 +28,14 @@ func (f *clusterFlags) addTo(set *flag.FlagSet, prefix string) {
 		f.properties = path
 		return nil
 	})
+}
+
+// asFlagSet returns a set that has only these flags, and prints nothing.
+func (f *clusterFlags) asFlagSet() *flag.FlagSet {
+	set := flag.NewFlagSet("oncegate", flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	f.addTo(set, "")
+	return set
 }
 
 func (f *clusterFlags) setBrokers(name string) func(string) error {

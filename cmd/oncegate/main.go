@@ -3,11 +3,17 @@ package main
 
 import (
 	"context"
+	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
+
+	"github.com/oncegate/oncegate/internal/input"
 )
 
 const usage = `oncegate puts idempotence in front of a Kafka cluster.
@@ -36,8 +42,8 @@ The page at http://127.0.0.1:9191/ then shows what is protected. The main variab
   STATE_DIR                  a directory, to recognise retries after a restart too
   IDEMPOTENCY_KEYS           rules for ids, such as 'payments json:id observe'
 
-'oncegate demo -h' lists the flags of demo. audit, check, config, inject, redirect and
-restore have flags too.
+--brokers and --command-config can take the place of the first two.
+'oncegate help COMMAND' explains a command, and lists its flags.
 `
 
 func main() {
@@ -48,11 +54,9 @@ func main() {
 }
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	if len(args) == 0 {
-		return runServe(ctx, stderr)
-	}
+	args = commandFirst(args)
 	switch args[0] {
-	case "serve", "protocol", "version": // these take no arguments
+	case "protocol", "version": // these take no arguments
 		if len(args) > 1 && (args[1] == "-h" || args[1] == "--help") {
 			fmt.Fprint(stdout, usage)
 			return 0
@@ -63,7 +67,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	switch args[0] {
 	case "serve":
-		return runServe(ctx, stderr)
+		return runServeWith(ctx, args[1:], stdout, stderr)
 	case "config":
 		return runConfig(ctx, args[1:], stdout, stderr)
 	case "check":
@@ -84,11 +88,51 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stdout, thisBuild())
 		return 0
 	case "help", "-h", "--help":
-		fmt.Fprint(stdout, usage)
-		return 0
+		return runHelp(ctx, args[1:], stdout)
 	}
 	fmt.Fprintf(stderr, "oncegate: unknown command %q\n\n%s", args[0], usage)
 	return 2
+}
+
+// commandFirst returns args with the command in front. Flags may come before it, as in
+// oncegate --brokers X audit. Without a command, it is serve.
+func commandFirst(args []string) []string {
+	var cluster clusterFlags
+	set := cluster.asFlagSet()
+	switch {
+	case len(args) > 0 && (!strings.HasPrefix(args[0], "-") || slices.Contains([]string{"-h", "--help", "--version"}, args[0])):
+		return args
+	case set.Parse(args) == nil && set.NArg() > 0 && !strings.Contains(set.Arg(0), ":"): // with a colon, it is a further broker
+		return slices.Concat(set.Args(), args[:len(args)-set.NArg()])
+	}
+	return slices.Concat([]string{"serve"}, args)
+}
+
+// runHelp prints the help of a command, or else that of the program.
+func runHelp(ctx context.Context, args []string, stdout io.Writer) int {
+	if len(args) == 0 || args[0] == "" || !strings.Contains(usage, "\n  oncegate "+args[0]+" ") {
+		fmt.Fprint(stdout, usage)
+		return 0
+	}
+	return run(ctx, []string{args[0], "-h"}, stdout, stdout)
+}
+
+// runServeWith runs the proxy with the flags that name a cluster.
+func runServeWith(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	var cluster clusterFlags
+	set := cluster.asFlagSet()
+	err := input.ParseFlags(set, args)
+	switch {
+	case errors.Is(err, flag.ErrHelp):
+		fmt.Fprint(stdout, usage)
+		return 0
+	case err != nil:
+		fmt.Fprintf(stderr, "oncegate: %v\nThe proxy takes only --brokers and --command-config; its other settings are environment variables. 'oncegate help' lists the commands\n", err)
+		return 2
+	case set.NArg() > 0:
+		return refuseArgument("serve", set.Arg(0), stderr)
+	}
+	return runServe(ctx, cluster.environ(), stderr)
 }
 
 // refuseArgument prints that a command takes no arguments, and returns the exit code.

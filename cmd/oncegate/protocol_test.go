@@ -3,6 +3,7 @@ package main
 import (
 	"flag"
 	"net"
+	"os"
 	"strings"
 	"testing"
 
@@ -135,7 +136,7 @@ func TestTakenPorts(t *testing.T) {
 			t.Setenv("ADMIN_ADDRESS", "127.0.0.1:0")
 			t.Setenv(name, taken.Addr().String())
 			var log strings.Builder
-			if code := runServe(t.Context(), &log); code != 1 || !strings.Contains(log.String(), "free the port, or set "+name+" to another") {
+			if code := runServe(t.Context(), os.Environ(), &log); code != 1 || !strings.Contains(log.String(), "free the port, or set "+name+" to another") {
 				t.Errorf("code %d\n%s", code, log.String())
 			}
 		})

@@ -25,9 +25,9 @@ import (
 
 // runServe serves until ctx ends. It returns the exit code: 2 if the settings are
 // wrong.
-func runServe(ctx context.Context, stderr io.Writer) int {
+func runServe(ctx context.Context, environ []string, stderr io.Writer) int {
 	signal.Ignore(syscall.SIGHUP) // until serve listens for it
-	cfg, warnings, err := config.Load(os.Environ())
+	cfg, warnings, err := config.Load(environ)
 	if err != nil {
 		for _, w := range warnings { // a misspelt variable may be the reason
 			fmt.Fprintf(stderr, "oncegate: %s\n", w)

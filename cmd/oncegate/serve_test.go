@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ func TestUnsafeListenerIsLogged(t *testing.T) {
 	ctx, end := context.WithCancel(t.Context())
 	end()
 	var log strings.Builder
-	if code := runServe(ctx, &log); code != 0 {
+	if code := runServe(ctx, os.Environ(), &log); code != 0 {
 		t.Fatalf("code %d\n%s", code, log.String())
 	}
 	if !strings.Contains(log.String(), `"warn"`) || !strings.Contains(log.String(), "LISTEN_ADDRESS=0.0.0.0:0 accepts clients from other machines without encryption") {
@@ -45,7 +46,7 @@ func TestPlainStart(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		end()
 		var log strings.Builder
-		code := runServe(ctx, &log)
+		code := runServe(ctx, os.Environ(), &log)
 		first, rest, _ := strings.Cut(log.String(), "\n")
 		if code != 0 || !strings.Contains(first, `"msg":"listening"`) || strings.Count(rest, "set STATE_DIR") != hints {
 			t.Errorf("STATE_DIR=%s: code %d, logged is\n%s", dir, code, log.String())
@@ -69,7 +70,7 @@ func TestSilentUpstreamIsLogged(t *testing.T) {
 		ctx, end := context.WithTimeout(t.Context(), wait.Limit)
 		defer end()
 		log, begun := endingLog{at: "no broker has answered yet", end: end}, time.Now()
-		code := runServe(ctx, &log)
+		code := runServe(ctx, os.Environ(), &log)
 		_, warning, _ := strings.Cut(log.String(), log.at)
 		if took := log.came.Sub(begun); code != 0 || took > 4*time.Second || !strings.Contains(warning, "accepts the connection and does not answer") {
 			return fmt.Errorf("code %d; after %v, logged is\n%s", code, took, log.String())
@@ -107,7 +108,7 @@ func TestQuit(t *testing.T) {
 	t.Setenv("QUIT_ADDRESS", quit)
 	ended := make(chan int, 1)
 	var log strings.Builder
-	go func() { ended <- runServe(t.Context(), &log) }()
+	go func() { ended <- runServe(t.Context(), os.Environ(), &log) }()
 	wait.Until(t, "it answers", func() bool {
 		r, err := http.Post("http://"+quit+"/quitquitquit", "", nil)
 		if err != nil {

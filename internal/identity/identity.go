@@ -154,6 +154,9 @@ func (id *Identity) Doubt() string {
 	return ""
 }
 
+// KeyMeaning explains the part key to users, who often take it for the record key.
+const KeyMeaning = "key compares the record key together with the whole value, so a repeat with another value is stored; for the record key alone, write record-key"
+
 var parsed struct {
 	sync.RWMutex
 	all map[string]*Identity

@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-const choices = "use header:NAME, key or content, or record-key, json:PATH, avro:PATH, protobuf:NUMBERS, cloudevents or timestamp; join several by +"
+const choices = "use header:NAME, json:PATH, avro:PATH, protobuf:NUMBERS, cloudevents, record-key, content or timestamp; join several by +"
 
 // quotes are the quotation marks that shells, files and word processors leave in a rule.
 const quotes = "\"'`“”‘’"
@@ -116,6 +116,8 @@ func parsePart(text string) (p part, err error) {
 	switch {
 	case text != strings.Trim(text, quotes) && k < 0:
 		return p, &fault{"has quotes", "leave them out"}
+	case k < 0 && !colon && isFieldName(text):
+		return p, &fault{"does not say where the id is", "write json:" + text + " for a field of the value, or header:" + text + " for a header; otherwise " + choices}
 	case k < 0:
 		return p, &fault{"does not say what makes a record unique", choices}
 	}
@@ -140,6 +142,18 @@ func parsePart(text string) (p part, err error) {
 		p.text = word + ":" + p.path.String()
 	}
 	return p, err
+}
+
+// isFieldName reports whether a text looks like the name or the path of a field.
+func isFieldName(text string) bool {
+	isOdd := func(c rune) bool {
+		return !unicode.IsLetter(c) && !unicode.IsDigit(c) && !strings.ContainsRune("_-.", c)
+	}
+	if text == "" || strings.ContainsFunc(text, isOdd) {
+		return false
+	}
+	_, err := parsePath(KindJSON, text)
+	return err == nil
 }
 
 // checkHeader refuses only names that are certainly a mistake. Kafka allows any name.

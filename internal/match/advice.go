@@ -6,6 +6,8 @@ import (
 	"regexp/syntax"
 	"slices"
 	"strings"
+
+	"github.com/oncegate/oncegate/internal/input"
 )
 
 // FromRegexp reports whether the list has characters of a regular expression, which no topic name
@@ -133,3 +135,24 @@ func (t Topics) Doubts() (all []Doubt) {
 
 // WithoutDots returns the list that is meant if each .* comes from a regular expression.
 func (t Topics) WithoutDots() Topics { return Topics(strings.ReplaceAll(string(t), ".*", "*")) }
+
+// AdviceIfUnmatched says what to do about a list that matches none of the existing topics.
+func (t Topics) AdviceIfUnmatched(existing []string) string {
+	if meant := t.WithoutDots(); meant != t && slices.ContainsFunc(existing, meant.Has) {
+		return fmt.Sprintf("topics are not regular expressions, and a dot stands for a dot: write %s", meant)
+	}
+	const advice = "unless the topics are still to be created, correct the rule, or give Oncegate's user rights on them"
+	named, _ := t.split()
+	for _, name := range named {
+		nearest, fewest := "", min(2, len(name)/3)+1
+		for _, topic := range existing {
+			if edits := input.Edits(strings.ToLower(name), strings.ToLower(topic)); edits < fewest {
+				nearest, fewest = topic, edits
+			}
+		}
+		if nearest != "" {
+			return fmt.Sprintf("Kafka has the topic %s; %s", nearest, advice)
+		}
+	}
+	return advice
+}

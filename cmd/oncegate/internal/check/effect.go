@@ -42,7 +42,7 @@ func (c *checker) checkEnforcement(all []topic) {
 	for i := range all {
 		t := &all[i]
 		switch n := c.plan.ruleIndex(t.name); {
-		case why[i] >= 0 && (!works[n] || slices.Contains(strings.Split(c.plan.Rules[n].Topics, ","), t.name)):
+		case why[i] >= 0 && (!works[n] || c.plan.Rules[n].names(t.name)):
 			t.unenforceable = true
 			names[why[i]] = append(names[why[i]], t.name)
 		case n >= 0 && t.lacks(read):
@@ -52,7 +52,7 @@ func (c *checker) checkEnforcement(all []topic) {
 	for i, h := range obstacles {
 		reportTopics(names[i], c.Problem, h.text, h.do)
 	}
-	reportTopics(unreadable, c.Note, "Oncegate's user may not read %s: the check can't look for ids there, and enforce needs this right", "give it READ on these topics")
+	reportTopics(unreadable, c.warnOfUnseen, "Oncegate's user may not read %s: the check can't look for ids there, and enforce needs this right", "give it READ on these topics")
 }
 
 // checkClientLogins reports the consequences if Kafka requires a login and Oncegate has none. It
@@ -73,14 +73,14 @@ func (c *checker) checkClientLogins(first *visit) (stamps bool) {
 		return false
 	}
 	if len(c.plan.Rules) > 0 {
-		c.Note("the rules were not tried, since Kafka shows no topic without a login; for enforce, the clients' users need READ on their topics",
+		c.warnOfUnseen("the rules were not tried, since Kafka shows no topic without a login; for enforce, the clients' users need READ on their topics",
 			"run the check once more with a client's login: add --command-config with its client.properties")
 	}
 	if c.plan.Rebuild && c.plan.enforces() {
 		c.Note("IDEMPOTENCY_REBUILD has no effect: without a login, Oncegate can't read lost ids from the topics", "keep the ids in STATE_DIR or IDEMPOTENCY_STORE; or "+ownUser)
 	}
 	if c.plan.Stamp {
-		c.Note("the rights of the clients' users were not checked: without READ and DESCRIBE_CONFIGS, Oncegate can't always tell a retry from a new message",
+		c.warnOfUnseen("the rights of the clients' users were not checked: without READ and DESCRIBE_CONFIGS, Oncegate can't always tell a retry from a new message",
 			"give these rights to users that write without idempotence, above all on compacted topics")
 	}
 	return c.plan.Stamp

@@ -12,15 +12,15 @@ import (
 
 	"github.com/IBM/sarama"
 
+	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/identity"
 )
 
 // Limits for sampling records.
 const (
-	maxTopics     = 10 // of one rule
-	maxCheckTime  = 20 * time.Second
-	maxNames      = 20 // that are shown for a topic
-	maxNameLength = 200
+	maxTopics    = 10 // of one rule
+	maxCheckTime = 20 * time.Second
+	maxNames     = 20 // that are shown for a topic
 )
 
 // checkRegistry sends a request to the Schema Registry. A failure is a problem only if a rule needs
@@ -82,38 +82,57 @@ func (c *checker) checkIDs(ctx context.Context, all []topic) {
 		}
 	}
 	for n := range c.plan.Rules {
-		c.checkSamples(&c.plan.Rules[n], c.Rules[n].Samples)
+		c.checkSamples(&c.plan.Rules[n], &c.Rules[n])
 		c.checkTransactions(c.Rules[n].Samples)
 	}
 }
 
-// checkSamples reports the topics in which a rule finds no ids. The records may come from an older
-// producer, so that is a problem only if the rule would refuse them all.
-func (c *checker) checkSamples(rule *Rule, samples []Sample) {
-	var none, few, unread []string
-	for _, s := range samples {
+// checkSamples reports the topics in which a rule finds no ids, or could not look for them.
+func (c *checker) checkSamples(rule *Rule, found *RuleReport) {
+	if rule.Identity == nil {
+		return
+	}
+	var none, few, unread, empty []string
+	var names []string // what the records of the first topic in none have
+	findsIDs := false
+	for _, s := range found.Samples {
+		findsIDs = findsIDs || s.WithID > 0
 		switch {
 		case s.Records > 0 && s.WithID == 0:
+			if none == nil {
+				names = s.Names
+			}
 			none = append(none, s.Topic)
 		case 2*s.WithID < s.Records, s.WithID < s.Records && rule.RejectMissing:
 			few = append(few, s.Topic)
+		case s.Records == 0 && s.Error == "":
+			empty = append(empty, s.Topic)
 		}
 		if s.Error != "" {
 			unread = append(unread, s.Topic)
 		}
 	}
-	if rule.Identity == nil {
-		return
-	}
 	id := strings.ReplaceAll(printable(rule.Identity.String()), "%", "%%")
-	const findID = "correct the rule, or let the producers send the id; 'oncegate audit --topic TOPIC --suggest' looks for one"
-	add, effect := c.Note, "the rule does not protect them"
-	if rule.RejectMissing && rule.Enforce {
-		add, effect = c.Problem, "missing=reject refuses such records"
+	findID := "correct the rule, or let the producers send the id; 'oncegate audit --topic TOPIC --suggest' looks for one"
+	if len(names) > 0 {
+		findID += ". The records have " + fields.Some(names)
 	}
-	reportTopics(none, add, "none of the newest records of %s has "+id+", and "+effect, findID)
-	reportTopics(few, c.Note, "some of the newest records of %s lack "+id+", and "+effect, findID)
-	reportTopics(unread, c.Note, "not all of the newest records of %s could be read", "see the reason under the rule, and run the check again")
+	// Some topics of a pattern may lack the id, because Oncegate's clients never write to them.
+	isPointless := !findsIDs && len(found.Samples) == found.Topics || slices.ContainsFunc(none, rule.names)
+	add, effect, do := c.warnOfUnseen, "the rule does not protect them", findID
+	switch {
+	case rule.Enforce && rule.RejectMissing:
+		add, effect = c.Problem, "missing=reject refuses such records"
+	case rule.Enforce && isPointless:
+		add = c.Problem
+		do += ". If only new messages will have the id, use observe until they come"
+	}
+	reportTopics(none, add, "none of the newest records of %s has "+id+", and "+effect, do)
+	reportTopics(few, c.warnOfUnseen, "some of the newest records of %s lack "+id+", and "+effect, findID)
+	reportTopics(unread, c.warnOfUnseen, "not all of the newest records of %s could be read", "see the reason under the rule, and run the check again")
+	if len(empty) == len(found.Samples) {
+		reportTopics(empty, c.noteUnseen, "there are no records in %s, so "+id+" was not tried", "run the check again when there are some")
+	}
 }
 
 // printable escapes what a terminal would not show as text.

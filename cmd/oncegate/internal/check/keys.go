@@ -20,6 +20,9 @@ func (p *Plan) ruleIndex(topic string) int {
 	return slices.IndexFunc(p.Rules, func(r Rule) bool { return r.Has(topic) })
 }
 
+// names reports whether the rule has a topic's whole name, and not only a pattern for it.
+func (r *Rule) names(topic string) bool { return slices.Contains(strings.Split(r.Topics, ","), topic) }
+
 // skipsCompacted reports whether the rule is not enforced on compacted topics, because it
 // identifies records only by their record key or content.
 func (r *Rule) skipsCompacted() bool {
@@ -104,22 +107,21 @@ func (c *checker) checkRuleTopics(all []topic) {
 
 // checkNames reports a rule that applies to no topic, or the names in its list that match no topic.
 func (c *checker) checkNames(list match.Topics, used bool) {
-	advice := func(names match.Topics) string {
-		if meant := names.WithoutDots(); meant != names && c.sees(meant) {
-			return fmt.Sprintf("topics are not regular expressions, and a dot stands for a dot: write %s", meant)
-		}
-		return "unless the topics are still to be created, correct the rule, or give Oncegate's user rights on them"
+	var seen []string
+	for _, t := range c.topics {
+		seen = append(seen, t.name)
 	}
+	advice := func(names match.Topics) string { return names.AdviceIfUnmatched(seen) }
 	if len(list.Doubts()) > 0 { // checkDoubts reports it
 		return
 	}
 	if !used {
-		c.Note(fmt.Sprintf("the rule for %s applies to none of the topics that Oncegate sees", list), advice(list))
+		c.warnOfUnseen(fmt.Sprintf("the rule for %s applies to none of the topics that Oncegate sees", list), advice(list))
 		return
 	}
 	for name := range strings.SplitSeq(string(list), ",") {
 		if !strings.HasPrefix(name, "!") && !c.sees(match.Topics(name)) {
-			c.Note(fmt.Sprintf("%s in the rule for %s matches none of the topics that Oncegate sees", name, list), advice(match.Topics(name)))
+			c.warnOfUnseen(fmt.Sprintf("%s in the rule for %s matches none of the topics that Oncegate sees", name, list), advice(match.Topics(name)))
 		}
 	}
 }

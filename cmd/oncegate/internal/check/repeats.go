@@ -59,6 +59,6 @@ func (c *checker) checkTransactions(samples []Sample) {
 		}
 	}
 	const do = "a repeat in a transaction is stored; let the producer write without transactions, or exclude the topic from the rule"
-	reportTopics(all, c.Note, "the newest records of %s were all written in transactions, so the rule does nothing there", do)
+	reportTopics(all, c.warnOfUnseen, "the newest records of %s were all written in transactions, so the rule does nothing there", do)
 	reportTopics(some, c.Note, "some of the newest records of %s were written in transactions, where the rule does nothing", do)
 }

@@ -3,6 +3,7 @@ package check
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 )
@@ -12,6 +13,8 @@ type Report struct {
 	Ready    bool    `json:"ready"`
 	Problems []Fault `json:"problems"`
 	Warnings []Fault `json:"warnings"`
+	// Unconfirmed is what the check could not see working. Most of it is among the warnings, too.
+	Unconfirmed []Fault `json:"unconfirmed"`
 	// Cluster is nil, and Producers is empty, if no broker could be reached.
 	Cluster   *Cluster   `json:"cluster"`
 	Producers []Producer `json:"producers"`
@@ -119,13 +122,14 @@ func howMany(n, of int) Answer {
 // New returns a report without faults.
 func New() *Report {
 	return &Report{
-		Ready:     true,
-		Problems:  []Fault{},
-		Warnings:  []Fault{},
-		Producers: []Producer{},
-		Rules:     []RuleReport{},
-		Registry:  Unknown,
-		Store:     Unknown,
+		Ready:       true,
+		Problems:    []Fault{},
+		Warnings:    []Fault{},
+		Unconfirmed: []Fault{},
+		Producers:   []Producer{},
+		Rules:       []RuleReport{},
+		Registry:    Unknown,
+		Store:       Unknown,
 	}
 }
 
@@ -138,14 +142,18 @@ func (r *Report) Problem(text, do string) {
 // Note adds a warning about something that may be intended.
 func (r *Report) Note(text, do string) { r.Warnings = append(r.Warnings, Fault{text, do}) }
 
+// noteUnseen adds something that the check could not see working. The verdict names it.
+func (r *Report) noteUnseen(text, do string) { r.Unconfirmed = append(r.Unconfirmed, Fault{text, do}) }
+
+// warnOfUnseen is noteUnseen for something that is also a warning.
+func (r *Report) warnOfUnseen(text, do string) {
+	r.noteUnseen(text, do)
+	r.Note(text, do)
+}
+
 // String returns the report for a person to read.
 func (r *Report) String() string {
 	var b strings.Builder
-	if r.Ready {
-		b.WriteString("Ready. Oncegate can work with this Kafka cluster.\n")
-	} else {
-		b.WriteString("Not ready. Repair this first:\n")
-	}
 	list := func(faults []Fault) {
 		for _, f := range faults {
 			fmt.Fprintf(&b, "\n- %s\n", f.Text)
@@ -154,10 +162,21 @@ func (r *Report) String() string {
 			}
 		}
 	}
-	list(r.Problems)
-	if len(r.Warnings) > 0 {
+	others := slices.DeleteFunc(slices.Clone(r.Warnings), func(f Fault) bool { return slices.Contains(r.Unconfirmed, f) })
+	switch {
+	case !r.Ready:
+		b.WriteString("Not ready. Repair this first:\n")
+		list(r.Problems)
+		others = slices.Concat(r.Unconfirmed, others)
+	case len(r.Unconfirmed) > 0:
+		b.WriteString("Not confirmed. Oncegate can start, but the check could not see that it will protect your messages:\n")
+		list(r.Unconfirmed)
+	default:
+		b.WriteString("Ready. Oncegate can work with this Kafka cluster.\n")
+	}
+	if len(others) > 0 {
 		b.WriteString("\nLook at this, too:\n")
-		list(r.Warnings)
+		list(others)
 	}
 	if r.Cluster == nil {
 		return b.String()
@@ -194,6 +213,9 @@ func (r *RuleReport) print(w *tabwriter.Writer) {
 		if len(s.Names) > 0 {
 			lines = append(lines, "they have "+strings.Join(s.Names, ", "))
 		}
+		if s.WithID > s.InTransactions {
+			lines = append(lines, s.describeRepeats())
+		}
 		if s.Conflicts > 0 {
 			lines = append(lines, fmt.Sprintf("%d with the id of an earlier one, but other content", s.Conflicts))
 		}
@@ -215,6 +237,15 @@ func (r *RuleReport) print(w *tabwriter.Writer) {
 	if r.Estimate != nil {
 		fmt.Fprintf(w, "  %s\n", r.Estimate)
 	}
+}
+
+// describeRepeats says how many records an enforced rule would skip.
+func (s *Sample) describeRepeats() string {
+	if s.Repeats == 0 {
+		return "none repeats the id of an earlier one"
+	}
+	equal := s.Repeats - s.Retimed - s.Different
+	return fmt.Sprintf("%d repeat the id of an earlier one: %d are equal to it, %d differ only in times or traces, %d differ in more", s.Repeats, equal, s.Retimed, s.Different)
 }
 
 var kinds = map[string]string{

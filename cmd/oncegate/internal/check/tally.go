@@ -6,7 +6,6 @@ import (
 	"hash/maphash"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
@@ -22,7 +21,7 @@ type tally struct {
 	seed     maphash.Seed
 	contents map[uint64]uint64 // by id
 	lacks    map[string]int
-	names    map[string]int // how many records without an id have this part
+	names    fields.Common // of the records without an id
 
 	table fields.Table // the records that a rule applies to
 	rows  []row
@@ -44,7 +43,6 @@ func newTally(rule *Rule, plan *Plan, topic string) *tally {
 		seed:     maphash.MakeSeed(),
 		contents: make(map[uint64]uint64),
 		lacks:    make(map[string]int),
-		names:    make(map[string]int),
 		table:    fields.Table{Deliveries: rule.Deliveries},
 	}
 }
@@ -84,11 +82,7 @@ func (t *tally) addLacking(ctx context.Context, r *identity.Record, lack identit
 		return
 	}
 	parts, _ := t.reader.Candidates(ctx, r) // after an error, only the headers
-	for _, p := range parts {
-		if len(p.Part) <= maxNameLength {
-			t.names[printable(p.Part)]++
-		}
-	}
+	t.names.Add(parts)
 }
 
 func (t *tally) countConflict(id uint64, r *identity.Record) {
@@ -139,23 +133,15 @@ func (t *tally) enforce() {
 func (t *tally) sample() Sample {
 	t.enforce()
 	s := t.Sample
-	if lacks := byFrequency(t.lacks); len(lacks) > 0 {
-		s.Lack = lacks[0]
+	for _, lack := range slices.Sorted(maps.Keys(t.lacks)) {
+		if t.lacks[lack] > t.lacks[s.Lack] {
+			s.Lack = lack
+		}
 	}
-	if s.WithID > 0 {
-		return s
+	if s.WithID == 0 {
+		for _, part := range t.names.Parts() {
+			s.Names = append(s.Names, printable(part))
+		}
 	}
-	// A name that few records have may be content, such as a key of a map.
-	maps.DeleteFunc(t.names, func(_ string, n int) bool { return n < min(2, s.Records) || 4*n < s.Records })
-	s.Names = append(s.Names, byFrequency(t.names)...)
-	s.Names = s.Names[:min(len(s.Names), maxNames)]
 	return s
-}
-
-// byFrequency sorts texts by their counts, the highest first. With equal counts, headers and less
-// nested fields come first.
-func byFrequency(counts map[string]int) []string {
-	return slices.SortedFunc(maps.Keys(counts), func(a, b string) int {
-		return cmp.Or(counts[b]-counts[a], strings.Count(a, ".")-strings.Count(b, "."), strings.Compare(a, b))
-	})
 }

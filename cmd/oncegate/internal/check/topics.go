@@ -57,7 +57,7 @@ func (c *checker) checkTopics(ctx context.Context, from *visit) {
 	case err != nil && c.plan.enforces():
 		c.Problem(fmt.Sprintf("the topics could not be listed, so the rules were not tried: %v", err), "run the check again")
 	case err != nil:
-		c.Note(fmt.Sprintf("the rights on topics were not checked: %v", err), "run the check again")
+		c.warnOfUnseen(fmt.Sprintf("the rights on topics were not checked: %v", err), "run the check again")
 	}
 	c.topics = all
 	c.checkIDs(ctx, all)
@@ -109,7 +109,7 @@ func (c *checker) listTopics(ctx context.Context, from *visit) (all []topic, err
 	if maxVersion, _ := from.versions.LookupMaxKeyVersion(int16(kmsg.DescribeConfigs)); maxVersion >= 1 {
 		for chunk := range slices.Chunk(all, 500) {
 			if err := c.describeTopicConfigs(ctx, conn, chunk); err != nil {
-				c.Note(fmt.Sprintf("the settings of topics were not checked: %v", err), "run the check again")
+				c.warnOfUnseen(fmt.Sprintf("the settings of topics were not checked: %v", err), "run the check again")
 				break
 			}
 		}
@@ -168,7 +168,7 @@ func (c *checker) checkRights(all []topic) {
 	switch {
 	case c.Cluster.ProducerIDs == No: // that is a problem already
 	case topics.Seen == 0:
-		c.Note("Oncegate sees no topic: there is none yet, or its user has no rights on any", "")
+		c.warnOfUnseen("Oncegate sees no topic: there is none yet, or its user has no rights on any", "")
 	case topics.MayWrite == 0:
 		c.Problem("Oncegate's user may not write to any topic", "give it WRITE and READ on the topics that clients write to")
 	default:
