@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/config"
@@ -17,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/input"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -30,16 +32,17 @@ the topic that the rule names with dead-letter=, and writes them to their own pa
 with its id, so you can run the command again. Name Kafka's brokers, not an Oncegate. TLS and
 the login have the same settings as in the proxy.
 
-Exit code 0: done; 1: done, but some may be older than their record key's value in a
-compacted topic, and were not put back; 2: it could not run, or did not finish.
+Exit code 0: done; 1: done, but some were not put back that may be missing: they may be older
+than their record key's value in a compacted topic, or --by is the identity of the rule that
+left them out; 2: it could not run, or did not finish.
 
 `
 
 // The exit codes of oncegate restore.
 const (
-	restoreDone     = 0
-	restoreOutdated = 1
-	restoreFailed   = 2
+	restoreDone   = 0
+	restoreUnsure = 1
+	restoreFailed = 2
 )
 
 type restoreFlags struct {
@@ -60,16 +63,21 @@ func runRestore(ctx context.Context, args []string, stdout, stderr io.Writer) in
 		return restoreFailed
 	}
 	result, err := f.restore(ctx, stderr)
-	if err != nil {
+	none, hasNone := errors.AsType[*restore.NoLetters](err)
+	switch {
+	case hasNone && !none.Mistake:
+		fmt.Fprintf(stdout, "Nothing to put back: %v.\n", none)
+	case err != nil:
 		fmt.Fprintf(stderr, "oncegate restore: %v\n", err)
 		if result.Restored > 0 && !f.dryRun {
 			fmt.Fprintf(stderr, "at least %d messages were put back before that\n", result.Restored)
 		}
 		return restoreFailed
 	}
-	f.print(stdout, result)
-	if result.Outdated > 0 {
-		return restoreOutdated
+	f.printDoubts(stdout, result)
+	f.printCounts(stdout, result)
+	if result.Outdated+result.Undecided > 0 {
+		return restoreUnsure
 	}
 	return restoreDone
 }
@@ -131,6 +139,9 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 		return none, err
 	}
 	defer client.Close()
+	if err := refuseOncegate(ctx, up); err != nil {
+		return none, err
+	}
 	job.Letters, err = audit.OpenTopic(ctx, client, f.deadLetter, audit.Selection{})
 	if err != nil {
 		return none, err
@@ -156,6 +167,23 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 		err = fmt.Errorf("--by %s: %w, so nothing was put back; correct it, or use --all", f.by, err)
 	}
 	return result, err
+}
+
+// refuseOncegate returns an error if one of the addresses leads to an Oncegate. Its rule could acknowledge the
+// messages, and leave them out again.
+func refuseOncegate(ctx context.Context, up upstream.Config) error {
+	up.ClientID, up.Idempotence = wire.Checker, upstream.ByBrokers
+	dialer := upstream.NewDialer(up)
+	var all errgroup.Group
+	for _, addr := range up.Brokers {
+		all.Go(func() error {
+			if _, err := dialer.Greet(ctx, addr); errors.Is(err, upstream.ErrOncegate) {
+				return fmt.Errorf("an Oncegate listens at %s, and its rule could leave the messages out again; nothing was put back: name Kafka's own brokers", addr)
+			}
+			return nil
+		})
+	}
+	return all.Wait()
 }
 
 // connection reads the settings for connections to brokers. Errors in other settings are ignored.
@@ -190,7 +218,21 @@ func (f *restoreFlags) identity() (id *records.Identity, err error) {
 	return id, err
 }
 
-func (f *restoreFlags) print(stdout io.Writer, r restore.Result) {
+// printDoubts prints why messages may still be missing.
+func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
+	doubt := func(n int64, format string, args ...any) {
+		if n > 0 {
+			fmt.Fprintf(stdout, "Messages may still be missing: %d %s.\n", n, fmt.Sprintf(format, args...))
+		}
+	}
+	doubt(int64(r.Undecided), "dead letters differ from the stored message with their id, and --by %s is the identity of the rule that left them out. "+
+		"Unless they are repeats, name the id that tells them apart; 'oncegate audit --topic %s --suggest' looks for one", f.by, f.topic)
+	doubt(int64(r.Different-r.Undecided), "dead letters differ from the stored message with their id. If they are repeats with a change, such as a new time, all is well; otherwise --by %s is not their id", f.by)
+	doubt(int64(r.Outdated), "dead letters stay out, since the compacted topic may have newer values; compare them yourself")
+	doubt(r.Deleted, "messages of %s were deleted by Kafka, and can't be put back", f.deadLetter)
+}
+
+func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 	verb := "put back"
 	if f.dryRun {
 		verb = "would be put back"

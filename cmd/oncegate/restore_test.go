@@ -53,3 +53,36 @@ func TestRestore(t *testing.T) {
 		}
 	}
 }
+
+// A run that puts nothing back says why, unless nothing is missing.
+func TestRestoreGivesNoFalseAllClear(t *testing.T) {
+	broker := auditBroker(t, "left-out", "payments", "other", "empty")
+	gate := gateBefore(t, broker, "IDEMPOTENCY_KEYS=payments json:order enforce dead-letter=left-out")
+	payment := func(id string) kgo.Record { return kgo.Record{Value: []byte(`{"order":1,"cents":5,"id":` + id + `}`)} }
+	produceForAudit(t, auditProducer(t, gate), "payments", payment("1"), payment("2"), payment("1"))
+	produceForAudit(t, auditProducer(t, broker), "other", payment("1"))
+	const topics = "--dead-letter left-out --topic payments "
+	for _, step := range []struct {
+		brokers, args string
+		code          int
+		begins        string
+		records       int64
+	}{
+		{gate, topics + "--by json:id", 2, "oncegate restore: an Oncegate listens at", 1},
+		{broker, "--dead-letter payments --topic left-out --by json:id", 2, "oncegate restore: the topics are swapped: write " + strings.TrimSpace(topics), 1},
+		{broker, "--dead-letter other --topic payments --all", 2, "oncegate restore: other has messages, but no dead letter", 1},
+		{broker, "--dead-letter left-out --topic other --by json:id", 0, "Nothing to put back: left-out has no dead letter of other, but some of payments.", 1},
+		{broker, "--dead-letter empty --topic payments --by json:id", 0, "Nothing to put back: empty is empty.", 1},
+		{broker, topics + "--by json:order", 1, "Messages may still be missing: 1 dead letters differ from the stored message with their id, and --by json:order is the identity of the rule", 1},
+		{broker, topics + "--by json:cents", 0, "Messages may still be missing: 1 dead letters differ", 1},
+		{broker, topics + "--by json:id", 0, "put back into payments: 1\n", 2},
+		{broker, topics + "--by json:order", 0, "put back into payments: 0\n", 2},
+	} {
+		var out strings.Builder
+		code := run(t.Context(), append([]string{"restore", "--brokers", step.brokers}, strings.Fields(step.args)...), &out, &out)
+		records := auditJSON(t, broker, "payments").Records
+		if code != step.code || !strings.HasPrefix(out.String(), step.begins) || records != step.records {
+			t.Errorf("%s: exit code %d, %d records:\n%s", step.args, code, records, &out)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 // message is a letter, or a message of the topic.
 type message struct {
 	id        [2]uint64 // a digest; zero if it has none
+	content   uint64    // a digest of record key, value and headers
 	recordKey string
 	timestamp int64
 	// ruleIDs are its ids under the rules that have skipped letters. They are set only if the topic
@@ -50,6 +51,7 @@ type chooser struct {
 
 	isStored map[[2]uint64]bool
 	hasFirst map[[2]uint64]bool // by the rule's id
+	hasEqual map[uint64]bool    // by content
 	rows     map[string]*row    // by record key, if the topic is compacted
 }
 
@@ -65,6 +67,7 @@ func newChooser(compacted, byContent bool) *chooser {
 		byContent: byContent,
 		isStored:  make(map[[2]uint64]bool),
 		hasFirst:  make(map[[2]uint64]bool),
+		hasEqual:  make(map[uint64]bool),
 		rows:      make(map[string]*row),
 	}
 }
@@ -73,6 +76,7 @@ func newChooser(compacted, byContent bool) *chooser {
 func (c *chooser) expect(m message) {
 	if m.hasID() {
 		c.isStored[m.id] = false
+		c.hasEqual[m.content] = false
 	}
 	if c.compacted {
 		c.rows[m.recordKey] = &row{last: message{timestamp: math.MinInt64}}
@@ -86,6 +90,9 @@ func (c *chooser) expect(m message) {
 func (c *chooser) stored(m message) {
 	if _, expected := c.isStored[m.id]; expected {
 		c.isStored[m.id] = true
+	}
+	if _, expected := c.hasEqual[m.content]; expected {
+		c.hasEqual[m.content] = true
 	}
 	for _, id := range m.ruleIDs {
 		if _, expected := c.hasFirst[id]; expected {
@@ -115,6 +122,10 @@ func (c *chooser) choose(m message) choice {
 	}
 	if m.hasID() {
 		c.isStored[m.id] = true
+		c.hasEqual[m.content] = true
 	}
 	return restored
 }
+
+// differs reports whether the topic has no message that equals a letter.
+func (c *chooser) differs(m message) bool { return !c.hasEqual[m.content] }

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"strings"
 
 	"github.com/oncegate/oncegate/dedup/keys"
@@ -33,8 +34,12 @@ type Result struct {
 	Restored  int // put back
 	WithoutID int // those of them that have no id
 	Known     int // the topic or an earlier letter has their id
+	Different int // those of Known that equal no message in the topic
+	Undecided int // those of Different that a rule with the job's own identity has left out
 	Outdated  int // the topic is compacted, and their record key may have a later message
 	Foreign   int // they belong to other topics, or Oncegate has not written them
+
+	Deleted int64 // Kafka has deleted them from the dead-letter topic; they may have belonged to any topic
 }
 
 // sendBytes is about how much is written at once.
@@ -64,6 +69,12 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		switch c.choose(m) {
 		case known:
 			current.Known++
+			if c.differs(m) {
+				current.Different++
+				if identityOf(l.Rule) == j.By.Parts {
+					current.Undecided++
+				}
+			}
 			return nil
 		case outdated:
 			current.Outdated++
@@ -83,6 +94,13 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	current.Foreign = foreign
 	if err == nil {
 		err = flush()
+	}
+	if err == nil && done == (Result{Foreign: foreign}) {
+		err = j.explainNoLetters(ctx, foreign)
+	}
+	done.Deleted = j.Letters.Moved()
+	for _, r := range j.Letters.Ranges {
+		done.Deleted += r.LogStart
 	}
 	return done, err
 }
@@ -185,14 +203,19 @@ func (j *Job) noteRule(rule string) {
 		j.rules = make(map[string]*records.Identity)
 	}
 	j.rules[rule] = nil
-	_, text, _ := strings.Cut(rule, " ")
-	parts, err := identity.Parse(text)
+	parts, err := identity.Parse(identityOf(rule))
 	if err == nil && (j.By.Registry != nil || !parts.NeedsRegistry()) {
 		id := *j.By
 		id.By = records.ByParts
 		id.Parts = parts.String()
 		j.rules[rule] = &id
 	}
+}
+
+// identityOf returns the identity in a letter's rule.
+func identityOf(rule string) string {
+	_, text, _ := strings.Cut(rule, " ")
+	return text
 }
 
 // readByRules returns the ids of some records under each rule.
@@ -222,7 +245,21 @@ func (j *Job) read(ctx context.Context, all []identity.Record) ([]message, error
 		return nil, err
 	}
 	for i, r := range all {
-		read[i] = message{id: got.Records[i].Key, recordKey: string(r.Key), timestamp: r.Timestamp}
+		read[i] = message{id: got.Records[i].Key, content: contentOf(&r), recordKey: string(r.Key), timestamp: r.Timestamp}
 	}
 	return read, nil
+}
+
+var seed = maphash.MakeSeed()
+
+// contentOf returns a digest of a message's record key, value and headers.
+func contentOf(r *identity.Record) uint64 {
+	pair := func(before uint64, a, b []byte) uint64 {
+		return maphash.Comparable(seed, [...]uint64{before, maphash.Bytes(seed, a), maphash.Bytes(seed, b)})
+	}
+	sum := pair(0, r.Key, r.Value)
+	for _, h := range r.Headers {
+		sum = pair(sum, h.Name, h.Value)
+	}
+	return sum
 }
