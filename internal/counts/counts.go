@@ -24,13 +24,13 @@ type Messages struct {
 
 	Hit [len(Exceptions)]atomic.Uint64 // the messages that each Exception has affected
 
-	DeadLetters Letters
-	Unlisted    Unlisted
-	Abandoned   Abandoned
+	DeadLetters     Letters
+	Unlisted        Unlisted
+	Sightings       Sightings
+	Abandoned       Abandoned
+	Failures        Failures
+	ConflictSamples ConflictSamples
 }
-
-// Letters counts the messages for dead-letter topics.
-type Letters struct{ Written, Failed atomic.Uint64 }
 
 // Stopped returns how many duplicates Kafka alone would have stored.
 func (m *Messages) Stopped() uint64 { return m.ByID.Load() + m.Retried.Load() + m.SentAgain.Load() }

@@ -21,7 +21,7 @@ func TestStoppedCountsOnlyWhatKafkaWouldHaveStoredTwice(t *testing.T) {
 }
 
 func TestWhichExceptionsAreDuplicates(t *testing.T) {
-	duplicates := map[string]bool{"other_partition": true, "other_client": true, "too_late": true, "newer_value": true, "stopped_waiting": true, "unreadable": true}
+	duplicates := map[string]bool{"other_partition": true, "other_client": true, "too_late": true, "newer_value": true, "stopped_waiting": true, "resent": true, "unreadable": true}
 	for e, words := range Exceptions {
 		if got := Exception(e).IsDuplicate(); got != duplicates[words.Name] {
 			t.Errorf("%s: IsDuplicate is %v", words.Name, got)

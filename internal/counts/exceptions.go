@@ -10,6 +10,7 @@ const (
 	TooLate
 	NewerValue
 	StoppedWaiting
+	Resent
 	Unreadable
 	Deleted
 	TooFewReplicas
@@ -57,6 +58,12 @@ var Exceptions = [...]Words{
 		Name:   "stopped_waiting",
 		What:   "a client sent an equal message while it was still waiting for the acknowledgement of the first; such a retry is stored twice",
 		Remedy: "use the library's timeout instead of your own; in kafkajs, set enforceRequestTimeout: false; or give the messages ids and set a rule",
+	},
+	Resent: {
+		Name:        "resent",
+		What:        "after a failure, a client sent messages again that were acknowledged already; they are stored twice",
+		Remedy:      "give the messages ids and set a rule, such as IDEMPOTENCY_KEYS='TOPIC json:id enforce'; 'oncegate audit --topic TOPIC --suggest' looks for an id",
+		Unprotected: "has sent acknowledged messages again",
 	},
 	Unreadable: {
 		Name:   "unreadable",

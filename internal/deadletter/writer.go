@@ -135,7 +135,10 @@ func (w *Writer) write(topic string, all []Message) error {
 	}
 	switch {
 	case err == nil:
-		w.counts.Written.Add(uint64(len(all)))
+		if len(all) > 0 {
+			first, _ := Unwrap(all[0].Record)
+			w.counts.AddWritten(counts.LetterSource{RuleTopic: counts.RuleTopic{Rule: first.Rule, Topic: first.Topic}, DeadLetter: topic}, len(all))
+		}
 		w.logResult(box, topic, nil)
 		return nil
 	case isTooLarge(err):

@@ -1,6 +1,6 @@
 // Package retries detects the retries that Oncegate can't leave out: they go to another partition, come from
-// another client, come after their receipt has ended, or come before their first attempt is answered. They must be
-// stored, but the user should know. No decision depends on this package.
+// another client, come after their receipt has ended, or come before or after their first attempt is acknowledged. They
+// must be stored, but the user should know. No decision depends on this package.
 package retries
 
 import (
@@ -24,6 +24,8 @@ const (
 // Watch remembers the records for which a client got no success. If a topic has several equal ones, it
 // remembers only the last. The zero value is ready for use. Times are in milliseconds.
 type Watch struct {
+	Resent Resent
+
 	busy atomic.Bool // records is not empty
 
 	mu       sync.Mutex
@@ -76,7 +78,7 @@ func (w *Watch) Follow(c *stamp.Copy, now int64) {
 	defer w.mu.Unlock()
 	unreadable, known := w.copies[c]
 	if !known {
-		w.open(c)
+		w.open(c, now)
 		return
 	}
 	for i, r := range c.Records {
@@ -100,10 +102,11 @@ func (w *Watch) Follow(c *stamp.Copy, now int64) {
 	}
 }
 
-func (w *Watch) open(c *stamp.Copy) {
+func (w *Watch) open(c *stamp.Copy, now int64) {
 	if c.Gone() || c.Records == nil {
 		return
 	}
+	w.Resent.NoteFailure(c.Place.Client, now)
 	if w.copies == nil {
 		w.copies, w.records, w.writers = make(map[*stamp.Copy]bool), make(map[content]record), make(map[writer]writerCounts)
 	}
@@ -113,6 +116,7 @@ func (w *Watch) open(c *stamp.Copy) {
 			continue
 		}
 		at := content{c.Place.Topic, r.Sum}
+		w.Resent.forget(c.Place.Client, at)
 		// If two equal records are open, the client probably repeats this one on purpose. If both are in the
 		// same partition, that is a stronger sign, since a retry would have been skipped.
 		switch first := w.records[at]; {
