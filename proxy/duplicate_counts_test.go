@@ -180,6 +180,17 @@ func TestExceptionsAreNoticed(t *testing.T) {
 		write(c, withRecordKey(Plain(0, "a", 7)))
 		return r
 	})
+	check(counts.Resent, 3, func(t *testing.T) *Rig { // a part of a chunk fails, and the whole chunk comes again
+		r := NewRig(t)
+		c := r.Dial(t)
+		write(c, Plain(0, "abc", 7))
+		r.FailNext(nil, 19, false)
+		c.Produce(ProduceRequest(9, 1, Plain(1, "de", 7)))
+		c = r.Dial(t)
+		write(c, Plain(1, "ade", 8))
+		write(c, Plain(2, "bc", 8))
+		return r
+	})
 	check(counts.Unreadable, 1, func(t *testing.T) *Rig {
 		r := ErrorRig(t, InDoubt, true)
 		r.ForbidReading()

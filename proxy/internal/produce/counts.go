@@ -17,7 +17,11 @@ import (
 // countLocal counts the messages of batch i, which Oncegate answers itself.
 func (s *Pipeline) countLocal(p *step.Request, i int) {
 	b, part := &p.Batches[i], &s.view.Partitions[i]
-	if b.Response.ErrorCode != wire.None || p.HasResponse(i) {
+	if p.HasResponse(i) {
+		return
+	}
+	s.noteOutcome(p, i, part.Topic, part.TopicID, b.Response.ErrorCode, true)
+	if b.Response.ErrorCode != wire.None {
 		return
 	}
 	s.countLeftOut(b)
@@ -38,6 +42,7 @@ func (s *Pipeline) countLocal(p *step.Request, i int) {
 // countSettled counts the messages of batch i, for which the broker has answered. The client gets code and offset.
 func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, resp *wire.ProduceResponsePartition, code int16, offset int64) {
 	b := &p.Batches[i]
+	s.noteOutcome(p, i, resp.Topic, resp.TopicID, code, code != resp.ErrorCode)
 	if p.AcksRaised && (resp.ErrorCode == wire.NotEnoughReplicas || resp.ErrorCode == wire.NotEnoughReplicasAfterAppend) {
 		s.client.CountException(counts.TooFewReplicas, resp.Topic, resp.TopicID, b.Messages)
 	}

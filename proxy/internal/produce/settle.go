@@ -166,6 +166,7 @@ func (s *Pipeline) GiveUp(p *step.Request, code int16) []byte {
 		if p.Group == nil {
 			s.cfg.Stats.Clients.Failed(s.client.Name(), code)
 		}
+		s.noteOutcome(p, i, s.sent.Partitions[i].Topic, s.sent.Partitions[i].TopicID, code, true)
 		return step.Failure(code)
 	})
 	frame.SetLength(response)

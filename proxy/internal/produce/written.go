@@ -34,6 +34,7 @@ func (s owner) Done(part *writer.Part) {
 	} else {
 		s.noteNotWritten(part)
 	}
+	s.noteOutcome(p, part.Index, []byte(part.To.Name), part.To.TopicID, b.Response.ErrorCode, b.Response.ErrorCode != part.Response.ErrorCode)
 	s.conn.Lock()
 	b.IsDone = true
 	s.countDown(p, &s.written)

@@ -48,16 +48,34 @@ func (s *Step) watchAcknowledged(part *writer.Part) {
 	}
 	watch, now := retries.Of(s.cfg.Receipts), time.Duration(s.cfg.Clock.Now())
 	mustCompare := s.late.NoteResponse(now, now-time.Duration(p.Since))
-	isSample := !mustCompare && s.sampler.Takes(len(part.Batch), s.cfg.Clock.Seconds()) && len(part.Batch) <= retries.MaxSampleBytes
-	if !mustCompare && !isSample {
+	digests := func() []stamp.Record {
+		all, _ := s.cfg.Receipts.Digest(part.Batch) // nil if it can't be read
+		return all
+	}
+	if mustCompare {
+		if n := watch.FindImpatient(&s.late, part.To.Topic, digests()); n > 0 {
+			s.client.CountException(counts.StoppedWaiting, []byte(part.To.Name), part.To.TopicID, int32(n))
+			return
+		}
+	}
+	if s.noticeResent(part, digests) || mustCompare {
 		return
 	}
-	digests, _ := s.cfg.Receipts.Digest(part.Batch) // nil if it can't be read
-	if isSample {
-		watch.Sample(part.To.Topic, digests)
-	} else if n := watch.FindImpatient(&s.late, part.To.Topic, digests); n > 0 {
-		s.client.CountException(counts.StoppedWaiting, []byte(part.To.Name), part.To.TopicID, int32(n))
+	if s.sampler.Takes(len(part.Batch), s.cfg.Clock.Seconds()) && len(part.Batch) <= retries.MaxSampleBytes {
+		watch.Sample(part.To.Topic, digests())
 	}
+}
+
+// noticeResent tells the user if a part repeats acknowledged messages after a failure. It reports whether it may.
+func (s *Step) noticeResent(part *writer.Part, digests func() []stamp.Record) (isSuspect bool) {
+	if !s.budget.Takes(len(part.Batch), s.cfg.Clock.Seconds()) {
+		return false
+	}
+	n, isSuspect := retries.Of(s.cfg.Receipts).Resent.Acknowledge(part.Request.Stamps[part.Index].Place, digests(), time.Now().UnixMilli())
+	if n > 0 {
+		s.client.CountException(counts.Resent, []byte(part.To.Name), part.To.TopicID, int32(n))
+	}
+	return isSuspect
 }
 
 // noteLeftOut records how many records of b are retries, and how many of those belong to the copies in unsure.

@@ -75,7 +75,8 @@ type Step struct {
 	deciding *step.Request // the request that has claimed receipts, and is not queued yet; guarded by conn's lock
 
 	// Used by Settle.
-	late    retries.Late // see watchAcknowledged
+	late    retries.Late   // see watchAcknowledged
+	budget  retries.Budget // see noticeResent
 	sampler retries.Sampler
 }
 

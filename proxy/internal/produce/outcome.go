@@ -1,0 +1,46 @@
+package produce
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/joinplan"
+	"github.com/oncegate/oncegate/internal/retries"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+)
+
+// maxTopicName is more than the length of any topic's name. Clients may send longer ones.
+const maxTopicName = 256
+
+// noteOutcome tells the status page what the client gets for batch i. isLocal says that the code is Oncegate's
+// own. While nothing fails, a success only reads two flags.
+func (s *Pipeline) noteOutcome(p *step.Request, i int, topic []byte, id [16]byte, code int16, isLocal bool) {
+	failures := &s.client.Counts().Failures
+	anyFailing := failures.NoteAnswer()
+	isStored := code == wire.None || code == wire.DuplicateSequenceNumber
+	if isStored && !anyFailing || !reachesClient(p, i, code) {
+		return
+	}
+	b := &p.Batches[i]
+	name := s.client.Topics.Name(topic[:min(len(topic), maxTopicName)], id)
+	to := counts.Target{Client: s.client.Name(), Host: s.client.Host, Topic: name, Partition: b.Partition}
+	if isStored {
+		failures.Succeed(to)
+		return
+	}
+	now := time.Now()
+	failures.Fail(to, counts.Failure{Code: code, Local: isLocal, Idempotent: b.Tracked.Link != 0, Last: now})
+	retries.Of(s.cfg.Receipts).Resent.NoteFailure(s.client.Digest(), now.UnixMilli())
+}
+
+// reachesClient reports whether the client gets the code of batch i. The parts of a joined batch may be decided
+// again instead.
+func reachesClient(p *step.Request, i int, code int16) bool {
+	if p.Group == nil {
+		return true
+	}
+	j := p.Group.Joined[i]
+	return cmp.Or(j.Action, joinplan.After(code, len(j.Counts))) == joinplan.Respond
+}
