@@ -3,6 +3,8 @@ package proxy
 import (
 	"time"
 
+	"github.com/oncegate/oncegate/internal/retries"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 )
 
@@ -26,6 +28,29 @@ func (p *Proxy) Notices() []Notice {
 	return all
 }
 
+// noteChangedRules marks the notices about the topics whose rule has changed. The status page ends those of
+// them that the rule has caused.
+func (p *Proxy) noteChangedRules(before, after *keyed.Rules) {
+	for _, n := range p.common.Notices.All() {
+		was, is := before.Of(n.Topic), after.Of(n.Topic)
+		if n.Topic != "" && was != is && (was == nil || is == nil || *was != *is) {
+			p.common.Notices.Sightings.Of(n.Concern()).NoteRuleChange()
+		}
+	}
+}
+
+// watchOutages tells the watch for retries when a broker is lost. Clients may then fail before any of their
+// batches has reached Oncegate.
+func (p *Proxy) watchOutages() {
+	broken := p.stats.Reconnects.Load()
+	_, silent := p.cfg.Cluster.Silent()
+	_, unreachable := p.kafka.Unreachable()
+	if broken != p.brokenLinks || silent != nil || unreachable != nil {
+		retries.Of(p.receipts).Resent.NoteOutage(time.Now().UnixMilli())
+	}
+	p.brokenLinks = broken
+}
+
 // noticeKernel logs a notice if stamps protect less on this operating system. probeErr is the result of
 // peer.Probe.
 func (p *Proxy) noticeKernel(probeErr error) {
@@ -42,9 +67,10 @@ func (p *Proxy) noticeKernel(probeErr error) {
 // packages that find this out only count it, since they don't know the status page.
 func (p *Proxy) noticeLosses() {
 	say := func(lost uint64, n notices.Notice) {
-		if lost > 0 {
+		if lost > p.losses[n.What] {
 			p.common.Notices.Say(p.log, n)
 		}
+		p.losses[n.What] = lost
 	}
 	keys := p.keys.Stats()
 	_, _, unwritten := p.JournalStats()

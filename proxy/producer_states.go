@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/roster"
 )
 
@@ -94,5 +96,44 @@ func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 			Why:       how.why,
 		})
 	}
-	return all, more || len(seen.Lines) >= roster.MaxLines
+	return p.withFailing(all, seen), more || len(seen.Lines) >= roster.MaxLines
+}
+
+// withFailing adds the clients that have got nothing but errors for a partition.
+func (p *Proxy) withFailing(all []ProducerState, seen *roster.View) []ProducerState {
+	unlisted := counts.Of(&p.stats).Failures.All()
+	for _, s := range all {
+		delete(unlisted, counts.Target{Client: s.ClientID, Host: s.Host, Topic: s.Topic, Partition: s.Partition})
+	}
+	for to, failure := range unlisted {
+		how := promises[p.howWritten(to.Topic, failure.Idempotent)]
+		all = append(all, ProducerState{
+			ClientID:  to.Client,
+			Host:      to.Host,
+			Connected: seen.Connected[roster.Owner{Name: to.Client, Host: to.Host}],
+			Topic:     to.Topic,
+			Partition: to.Partition,
+			Used:      failure.Last,
+			Promise:   how.promise,
+			Why:       how.why,
+		})
+	}
+	return all
+}
+
+// howWritten returns how Oncegate would handle a client's batches if they did not fail.
+func (p *Proxy) howWritten(topic string, isIdempotent bool) roster.How {
+	var rule *keyed.Rule
+	if p.keys != nil {
+		rule = p.keys.Rules().Of(topic)
+	}
+	switch {
+	case rule != nil && rule.Enforced():
+		return roster.ByKey
+	case isIdempotent:
+		return roster.ByProducerID
+	case p.cfg.Stamp:
+		return roster.ByStamp
+	}
+	return roster.StampIsOff
 }

@@ -116,6 +116,10 @@ type Proxy struct {
 	shares     budget.Shares
 	handshakes atomic.Int64 // TLS handshakes under way
 
+	// Only tick uses these.
+	losses      map[string]uint64 // the counts behind the notices of noticeLosses, by their texts
+	brokenLinks uint64            // see watchOutages
+
 	mu       sync.Mutex // guards sessions, and the change of common.Draining
 	sessions map[*relay.Session]struct{}
 }
@@ -144,6 +148,7 @@ func Start(cfg Config) (*Proxy, error) {
 			Log:     cfg.Log,
 		}),
 		sessions: make(map[*relay.Session]struct{}),
+		losses:   make(map[string]uint64),
 	}
 	p.stats.Clients.Limit = cfg.ClientIDs
 	p.common = &step.Common{
@@ -156,6 +161,7 @@ func Start(cfg Config) (*Proxy, error) {
 		Stats:   &p.stats,
 	}
 	p.common.Notices.Unlisted = &counts.Of(&p.stats).Unlisted
+	p.common.Notices.Sightings = &counts.Of(&p.stats).Sightings
 	deadLetterKafka := deadletter.Kafka{Brokers: cfg.Bootstrap, Dialer: cfg.Dialer}
 	p.common.DeadLetters = deadletter.NewWriter(deadLetterKafka, &counts.Of(&p.stats).DeadLetters, p.log)
 	var err error
@@ -267,7 +273,9 @@ func (p *Proxy) RememberPorts(dir string, unused bool) { p.listeners.RememberPor
 // SetKeyRules replaces the rules in Config.Keys, which must not have been nil. They apply from each
 // producer's next batch. The retry of an idempotent producer keeps the rule of its first attempt.
 func (p *Proxy) SetKeyRules(rules []keyed.Rule) {
+	before := p.keys.Rules()
 	p.keys.SetRules(rules)
+	p.noteChangedRules(before, p.keys.Rules())
 	p.keepCounts(rules)
 }
 

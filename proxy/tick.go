@@ -1,6 +1,10 @@
 package proxy
 
-import "time"
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/internal/counts"
+)
 
 // windowBytes is the memory that a producer's window takes, with its share of the map.
 const windowBytes = 175
@@ -27,6 +31,8 @@ func (p *Proxy) tick() {
 		p.common.Leaders.Sweep(time.Now())
 		p.keys.Sweep(time.Now(), now, uint32(p.cfg.Idle/time.Second))
 		p.noticeLosses()
+		p.watchOutages()
+		counts.Of(&p.stats).Failures.Sweep(time.Now(), p.cfg.Idle)
 		if p.cfg.Journal != nil && now%trimEvery == 0 {
 			p.receipts.Trim()
 		}

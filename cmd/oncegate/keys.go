@@ -60,6 +60,16 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 	return rules
 }
 
+// acceptingConflicts returns the names of the rules that say conflict=drop.
+func acceptingConflicts(rules config.KeyRules) (names []string) {
+	for i, r := range keyRules(rules) {
+		if rules[i].DropConflicts {
+			names = append(names, r.Name().String())
+		}
+	}
+	return names
+}
+
 // logKeyRules logs each rule with all its options. window is IDEMPOTENCY_WINDOW.
 func logKeyRules(rules config.KeyRules, window time.Duration, log *zap.Logger) {
 	for i, r := range rules {

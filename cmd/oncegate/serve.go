@@ -108,6 +108,8 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	quit, quitNow := context.WithCancel(ctx)
 	defer quitNow()
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
+	health.Registry, health.ForwardsUnchecked = settings.Keys.Registry, settings.Keys.Forward
+	health.AcceptConflicts(acceptingConflicts(cfg.IdempotencyKeys))
 	letters := watchDeadLetters(quit, deadletter.Kafka{Brokers: cfg.UpstreamBrokers, Dialer: dialer}, &health.Warnings, log)
 	handler := withProblems(health, p, &settings, cfg, letters)
 	handler = withStartup(handler, cfg.StateDir, log)
@@ -143,10 +145,15 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	letters.follow(cfg.IdempotencyKeys)
 	useRules := func(rules config.KeyRules) {
 		p.SetKeyRules(keyRules(rules))
+		health.AcceptConflicts(acceptingConflicts(rules))
 		warnOfOwnIDs(cfg, rules, &health.Warnings, log)
 		letters.follow(rules)
 	}
 	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: &health.Warnings, log: log, use: useRules})
+	if cfg.HasKeyRules() {
+		unmatched := &unmatchedWatch{proxy: p, cluster: cluster, dialer: dialer, page: &health.Warnings, log: log}
+		go unmatched.run(quit)
+	}
 	if batchJournal == nil && bool(cfg.Stamp) {
 		log.Info("to recognise retries after a restart of Oncegate too, set STATE_DIR")
 	}

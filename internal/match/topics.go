@@ -29,6 +29,12 @@ func (t Topics) Has(topic string) (named bool) {
 	return named
 }
 
+// Named returns the names and patterns that do not exclude.
+func (t Topics) Named() []string {
+	named, _ := t.split()
+	return named
+}
+
 // Check returns an error if the list can't be read, or if a part of it has no effect.
 func (t Topics) Check() error {
 	named, excluded := t.split()

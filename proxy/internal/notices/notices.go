@@ -29,6 +29,11 @@ type Notice struct {
 	Mild bool
 }
 
+// Concern returns the notice's text, and whom it concerns.
+func (n *Notice) Concern() counts.Concern {
+	return counts.Concern{What: n.What, Client: n.Client, Topic: n.Topic}
+}
+
 // Said is a notice that was logged.
 type Said struct {
 	Notice
@@ -49,9 +54,11 @@ const (
 type Board struct {
 	// Unlisted records the clients and topics of notices that the board has no room for. It may be nil.
 	Unlisted *counts.Unlisted
+	// Sightings records when each notice was last given. It may be nil.
+	Sightings *counts.Sightings
 
 	mu    sync.RWMutex
-	known map[Notice]struct{}
+	known map[Notice]*counts.Sighting
 	kinds map[string]kind // by What
 	said  []Said          // oldest first
 }
@@ -66,10 +73,16 @@ func (b *Board) Say(log *zap.Logger, n Notice) {
 	n.Topic, n.Client, n.Detail = cut(n.Topic), cut(n.Client), cut(n.Detail)
 	b.mu.RLock()
 	skip := b.skips(&n)
-	noRoom := b.kinds[n.What].count == maxPerKind
+	k, seen := b.kinds[n.What], b.known[n]
+	if seen == nil && k.count == maxPerKind { // the last one stands for those that have no room
+		seen = b.known[b.said[k.last].Notice]
+	}
 	b.mu.RUnlock()
-	if noRoom && b.Unlisted != nil {
-		b.Unlisted.Add(counts.Concern{What: n.What, Client: n.Client, Topic: n.Topic})
+	if seen != nil {
+		seen.See(time.Now())
+	}
+	if k.count == maxPerKind && b.Unlisted != nil {
+		b.Unlisted.Add(n.Concern())
 	}
 	if skip {
 		return
@@ -111,14 +124,19 @@ func (b *Board) add(n Notice) (added, full bool) {
 		return false, false
 	}
 	if b.known == nil {
-		b.known, b.kinds = make(map[Notice]struct{}), make(map[string]kind)
+		b.known, b.kinds = make(map[Notice]*counts.Sighting), make(map[string]kind)
 	}
 	k := b.kinds[n.What]
 	if k.count == maxPerKind {
 		b.said[k.last].More = true
 		return false, true
 	}
-	b.known[n] = struct{}{}
+	seen := new(counts.Sighting)
+	if b.Sightings != nil {
+		seen = b.Sightings.Of(n.Concern())
+	}
+	seen.See(time.Now())
+	b.known[n] = seen
 	b.kinds[n.What] = kind{count: k.count + 1, last: len(b.said)}
 	b.said = append(b.said, Said{Notice: n, At: time.Now()})
 	return true, false

@@ -2,93 +2,88 @@ package telemetry
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/match"
 	"github.com/oncegate/oncegate/proxy"
 )
 
-// writer is a client that writes to a topic. An empty name stands for all.
-type writer struct{ clientID, topic string }
+// audience is a client that writes to a topic. An empty name stands for all.
+type audience struct{ clientID, topic string }
 
-// concerns finds the notices about a writer, even if a notice had no room to list that writer.
+// concerns finds the current notices about an audience, even if a notice had no room to list it.
 type concerns struct {
-	listed   map[writer]string
-	full     []string // the notices that concern more than they list
+	listed   map[audience]*sign
+	full     []*sign // those that concern more than they list
 	unlisted *counts.Unlisted
 }
 
-// concernsOf indexes the proxy's notices. It includes a notice only if matters returns true for its
-// text.
-func concernsOf(p *proxy.Proxy, matters func(what string) bool) concerns {
-	c := concerns{listed: make(map[writer]string), unlisted: &counts.Of(p.Stats()).Unlisted}
-	for _, n := range p.Notices() {
-		if !matters(n.What) {
+// concernsOf indexes the current signs that matter.
+func concernsOf(all []sign, unlisted *counts.Unlisted, matters func(*sign) bool) concerns {
+	c := concerns{listed: make(map[audience]*sign), unlisted: unlisted}
+	for i := range all {
+		s := &all[i]
+		if s.isPast || !matters(s) {
 			continue
 		}
-		c.listed[writer{n.ClientID, n.Topic}] = n.What
-		if n.More {
-			c.full = append(c.full, n.What)
+		to := audience{s.ClientID, s.Topic}
+		if other := c.listed[to]; other == nil || s.level.rank() <= other.level.rank() {
+			c.listed[to] = s
+		}
+		if s.more {
+			c.full = append(c.full, s)
 		}
 	}
 	return c
 }
 
-// about returns the text of the newest notice about w, or "" if there is none.
-func (c concerns) about(w writer) string {
-	if w == (writer{}) {
-		return ""
+// about returns the worst sign about an audience, or nil if there is none.
+func (c concerns) about(to audience) *sign {
+	if to == (audience{}) {
+		return nil
 	}
-	for _, what := range c.full {
-		if c.unlisted.Has(counts.Concern{What: what, Client: w.clientID, Topic: w.topic}) {
-			return what
+	for _, s := range c.full {
+		if c.unlisted.Has(counts.Concern{What: s.logged, Client: to.clientID, Topic: to.topic}) {
+			return s
 		}
 	}
-	return c.listed[w]
+	return c.listed[to]
 }
 
-// aboutRuleOf returns the text of the newest notice about the rule that applies to a topic, or "" if there
-// is none. Such a notice names all topics of the rule, perhaps by a pattern.
-func (c concerns) aboutRuleOf(topic string, rules []proxy.RuleState) string {
-	if topic == "" {
+// aboutProducer returns the text of a notice about a protected producer, its topic or its rule. It returns "" if
+// there is none.
+func (c concerns) aboutProducer(v *scene, p *proxy.ProducerState) string {
+	if p.Promise == proxy.Nothing || len(c.listed) == 0 {
 		return ""
 	}
-	for i := range rules {
-		if topics := match.Topics(rules[i].Rule.Topics); topics.Has(topic) {
-			return c.about(writer{"", topics.InNotice()})
-		}
+	s := cmp.Or(c.about(audience{p.ClientID, p.Topic}), c.about(audience{p.ClientID, ""}), c.about(audience{"", p.Topic}))
+	if rule := v.ruleOf(p.Topic); s == nil && rule != nil {
+		s = c.about(audience{"", match.Topics(rule.Rule.Topics).InNotice()})
 	}
-	return ""
+	if s == nil {
+		return ""
+	}
+	return s.what
 }
 
-// withdrawPromises marks a producer as unprotected if Oncegate has seen that its retries were stored
-// twice.
-func withdrawPromises(all []proxy.ProducerState, source *proxy.Proxy) {
+// withdrawPromises returns the producers. It marks one as unprotected if Oncegate has seen that its retries were
+// stored twice.
+func withdrawPromises(all []proxy.ProducerState, signs []sign, unlisted *counts.Unlisted) []proxy.ProducerState {
 	reasons := make(map[string]string)
 	for _, words := range counts.Exceptions {
 		reasons[words.What] = words.Unprotected
 	}
-	c := concernsOf(source, func(what string) bool { return reasons[what] != "" })
+	c := concernsOf(signs, unlisted, func(s *sign) bool { return reasons[s.logged] != "" })
+	if len(c.listed) == 0 {
+		return all
+	}
+	all = slices.Clone(all)
 	for i := range all {
 		p := &all[i]
-		if why := reasons[c.about(writer{p.ClientID, p.Topic})]; why != "" && p.Promise == proxy.RetryOnce {
-			p.Promise, p.Why = proxy.Nothing, why
+		if s := c.about(audience{p.ClientID, p.Topic}); s != nil && p.Promise == proxy.RetryOnce {
+			p.Promise, p.Why = proxy.Nothing, reasons[s.logged]
 		}
 	}
-}
-
-// pointToNotices sets the Notice of each protected producer to the newest notice about it, its topic or
-// its rule. It ignores the notice about unknown offsets: such a message is still stored once.
-func pointToNotices(all []Producer, source *proxy.Proxy, rules []proxy.RuleState) {
-	c := concernsOf(source, func(what string) bool { return what != counts.Exceptions[counts.UnknownOffset].What })
-	for i := range all {
-		p := &all[i]
-		if p.Promise == promises[proxy.Nothing] {
-			continue
-		}
-		p.Notice = cmp.Or(c.about(writer{p.ClientID, p.Topic}), c.about(writer{p.ClientID, ""}), c.about(writer{"", p.Topic}))
-		if p.Notice == "" && len(c.listed) > 0 {
-			p.Notice = c.aboutRuleOf(p.Topic, rules)
-		}
-	}
+	return all
 }

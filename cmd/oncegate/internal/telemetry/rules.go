@@ -118,6 +118,8 @@ type Rule struct {
 
 	Lacks        string `json:"lacks"`         // what is missing, if most of its newest records have no id; otherwise ""
 	ManyConflict bool   `json:"many_conflict"` // many of its newest records conflict
+
+	DeadLetters *DeadLetters `json:"dead_letters"` // null if it has no dead-letter topic
 }
 
 func rulesOf(all []proxy.RuleState) []Rule {

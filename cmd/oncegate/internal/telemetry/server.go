@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/limit"
+	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -25,6 +26,11 @@ const maxSilence = 30 * time.Second
 type Server struct {
 	// Warnings are shown on the status page, beside the proxy's notices.
 	Warnings Warnings
+	// These must be set before ShowStatus is called.
+	Registry          *identity.Registry // to compare Avro messages; may be nil
+	ForwardsUnchecked bool               // IDEMPOTENCY_STORE_DOWN=forward
+
+	acceptingRules atomic.Pointer[[]string] // see AcceptConflicts
 
 	mux        *http.ServeMux
 	proxy      *proxy.Proxy
@@ -48,6 +54,9 @@ func NewServer(p *proxy.Proxy, cluster *upstream.Cluster, version string) *Serve
 }
 
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
+
+// AcceptConflicts names the rules that say conflict=drop. The page does not take their conflicts for losses.
+func (s *Server) AcceptConflicts(rules []string) { s.acceptingRules.Store(&rules) }
 
 // Drain makes /readyz fail, because a shutdown has begun.
 func (s *Server) Drain() { s.draining.Store(true) }

@@ -19,6 +19,7 @@ type State struct {
 	Started  time.Time `json:"started"`
 	Now      time.Time `json:"now"`
 	NotReady string    `json:"not_ready"` // why /readyz fails; "" if it succeeds
+	Verdict  Verdict   `json:"verdict"`
 	// Bootstrap is the address that clients use as bootstrap server.
 	Bootstrap string `json:"bootstrap"`
 
@@ -29,47 +30,16 @@ type State struct {
 	Matching  int        `json:"matching"`  // how many match the search
 	Known     int        `json:"known"`     // how many there are
 	Partial   bool       `json:"partial"`   // there are more than Oncegate searches (about 60,000)
+	Writers   Writers    `json:"writers"`
 
 	Stopped []Stopped `json:"stopped"` // the last duplicates, the newest first
 	Brokers []Broker  `json:"brokers"`
 	Keys    *Keys     `json:"keys"`     // null if no topic has a rule
 	Rules   []Rule    `json:"rules"`    // in their order
 	LeftOut []LeftOut `json:"left_out"` // the last skipped messages, the newest first
-	// Notices say where protection is off or weaker than asked for, the oldest first.
-	Notices []Notice `json:"notices"`
-}
-
-// Notice is a message that was logged once, with all the clients and topics that it concerns.
-type Notice struct {
-	What   string    `json:"what"`
-	Remedy string    `json:"remedy"`
-	Since  time.Time `json:"since"`
-	For    []Subject `json:"for"`  // empty if it concerns all
-	More   bool      `json:"more"` // it also concerns others
-}
-
-// Subject is a client or topic that a notice concerns. Each field may be empty.
-type Subject struct {
-	ClientID string `json:"client_id"`
-	Topic    string `json:"topic"`
-	Detail   string `json:"detail"` // such as the name of a header
-}
-
-// grouped joins the notices that have the same text and remedy.
-func grouped(all []proxy.Notice) []Notice {
-	list := []Notice{}
-	for _, n := range all {
-		i := slices.IndexFunc(list, func(l Notice) bool { return l.What == n.What && l.Remedy == n.Remedy })
-		if i < 0 {
-			i = len(list)
-			list = append(list, Notice{What: n.What, Remedy: n.Remedy, Since: n.At, For: []Subject{}})
-		}
-		if who := (Subject{n.ClientID, n.Topic, n.Detail}); who != (Subject{}) {
-			list[i].For = append(list[i].For, who)
-		}
-		list[i].More = list[i].More || n.More
-	}
-	return list
+	// Notices say where writes fail, or where protection is off or weaker than asked for. The oldest comes first.
+	Notices     []Notice `json:"notices"`
+	PastNotices []Notice `json:"past_notices"` // those whose cause is gone
 }
 
 // Keys says what Oncegate knows of ids.
@@ -124,6 +94,7 @@ type Producer struct {
 	Promise  string     `json:"promise"`        // once, retry_once, kafka or none
 	Why      string     `json:"why"`            // the reason for the promise
 	Notice   string     `json:"notice"`         // the text of a notice that weakens the promise; "" if there is none
+	Errors   Errors     `json:"errors,omitzero"`
 }
 
 // Stopped is a duplicate that was stopped.
@@ -152,10 +123,11 @@ var (
 
 // producerQuery says which producers are wanted, and in which order.
 type producerQuery struct {
-	words      []string // each has to be in the client id, host, topic or reason
-	by         func(a, b *proxy.ProducerState) int
-	descending bool
-	limit      int
+	words        []string // each has to be in the client id, host, topic or reason
+	by           func(a, b *proxy.ProducerState) int
+	descending   bool
+	failingFirst bool // for the rows of Writers
+	limit        int
 }
 
 const (
@@ -192,10 +164,11 @@ func parseQuery(q url.Values) producerQuery {
 	}
 	words := strings.Fields(strings.ToLower(q.Get("q")))
 	return producerQuery{
-		words:      words[:min(len(words), maxWords)],
-		by:         by,
-		descending: descending,
-		limit:      min(limit, maxProducers),
+		words:        words[:min(len(words), maxWords)],
+		by:           by,
+		descending:   descending,
+		failingFirst: !descending && (order == "promise" || orders[order] == nil),
+		limit:        min(limit, maxProducers),
 	}
 }
 
@@ -220,7 +193,7 @@ func (q *producerQuery) matches(p *proxy.ProducerState) bool {
 func contains(text, lower string) bool { return strings.Contains(strings.ToLower(text), lower) }
 
 // run returns the producers that the query selects, and how many match its search.
-func (q *producerQuery) run(all []proxy.ProducerState) (list []Producer, matching int) {
+func (q *producerQuery) run(all []proxy.ProducerState, describe func(*proxy.ProducerState) Producer) (list []Producer, matching int) {
 	found := make([]*proxy.ProducerState, 0, len(all))
 	for i := range all {
 		if q.matches(&all[i]) {
@@ -230,22 +203,27 @@ func (q *producerQuery) run(all []proxy.ProducerState) (list []Producer, matchin
 	slices.SortFunc(found, q.compare)
 	list = []Producer{}
 	for _, p := range found[:min(len(found), q.limit)] {
-		one := Producer{
-			ClientID:  p.ClientID,
-			Host:      p.Host,
-			Connected: p.Connected,
-			Topic:     p.Topic,
-			Partition: p.Partition,
-			Stored:    p.Stored,
-			InFlight:  p.InFlight,
-			Waiting:   p.Waiting,
-			Promise:   promises[p.Promise],
-			Why:       p.Why,
-		}
-		if !p.Used.IsZero() {
-			one.Last = &p.Used
-		}
-		list = append(list, one)
+		list = append(list, describe(p))
 	}
 	return list, len(found)
+}
+
+// producerOf returns the JSON of a producer, without its notice and its errors.
+func producerOf(p *proxy.ProducerState) Producer {
+	one := Producer{
+		ClientID:  p.ClientID,
+		Host:      p.Host,
+		Connected: p.Connected,
+		Topic:     p.Topic,
+		Partition: p.Partition,
+		Stored:    p.Stored,
+		InFlight:  p.InFlight,
+		Waiting:   p.Waiting,
+		Promise:   promises[p.Promise],
+		Why:       p.Why,
+	}
+	if !p.Used.IsZero() {
+		one.Last = &p.Used
+	}
+	return one
 }

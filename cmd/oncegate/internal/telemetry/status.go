@@ -2,13 +2,17 @@ package telemetry
 
 import (
 	"cmp"
+	"context"
 	"embed"
 	"encoding/json"
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
+	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/proxy"
 )
 
@@ -34,10 +38,16 @@ type status struct {
 	streams chan struct{} // a semaphore, with one element for each open stream
 	end     chan struct{} // closed when the page ends
 
-	mu         sync.Mutex // guards what follows
-	snapshotAt time.Time
-	producers  []proxy.ProducerState
-	more       bool
+	conflicts  conflicts.Study
+	stalled    atomic.Bool // see watchAnswers
+	wasWaiting bool        // only watchAnswers uses it
+
+	mu          sync.Mutex           // guards what follows
+	askedAt     time.Time            // see askKafka
+	outageBegan map[string]time.Time // by the text of its notice
+	snapshotAt  time.Time
+	producers   []proxy.ProducerState
+	more        bool
 }
 
 // ShowStatus serves the status page until stop is called. With local, only callers on this
@@ -67,13 +77,18 @@ func (s *Server) ShowStatus(local bool) (stop func()) {
 	p.history.add(takeSample(s.proxy.Stats())) // the goroutine may start after the first requests
 	var sampling sync.WaitGroup
 	sampling.Go(p.sample)
+	studying, stopStudying := context.WithCancel(context.Background())
+	p.conflicts.Cluster, p.conflicts.Registry = s.cluster, s.Registry
+	samples := counts.Of(s.proxy.Stats()).ConflictSamples.Listen()
+	sampling.Go(func() { p.conflicts.Run(studying, samples) })
 	return func() {
+		stopStudying()
 		close(p.end)
 		sampling.Wait()
 	}
 }
 
-// sample keeps the history, and watches the shared store.
+// sample keeps the history, and watches for outages.
 func (s *status) sample() {
 	ticker := time.NewTicker(sampleEach)
 	defer ticker.Stop()
@@ -81,51 +96,42 @@ func (s *status) sample() {
 		select {
 		case <-ticker.C:
 			s.history.add(takeSample(s.proxy.Stats()))
-			s.warnOfStore()
+			s.watchAnswers()
+			if failing, err := s.proxy.Unreachable(); err != nil && failing < time.Minute { // a client could not be connected
+				s.askKafka()
+			}
+			s.outages(&scene{now: time.Now(), keys: s.proxy.KeyStats(), rules: s.proxy.RuleStates()}) // so that they get their dates
 		case <-s.end:
 			return
 		}
 	}
 }
 
-// warnOfStore shows a warning for as long as the shared store can't be used.
-func (s *status) warnOfStore() {
-	const cause = "store is down"
-	if !s.proxy.KeyStats().StoreDown {
-		s.Warnings.End(cause)
-		return
-	}
-	s.Warnings.Show(cause, Warning{
-		What:   "the shared store can't be used; on topics with an enforced rule, producers get retriable errors, unless IDEMPOTENCY_STORE_DOWN=forward is set",
-		Remedy: "repair the store; the log has the reason",
-	})
-}
-
 // allProducers returns a recent snapshot of all producers. The caller must not change it.
-func (s *status) allProducers() (all []proxy.ProducerState, more bool) {
+func (s *status) allProducers() (all []proxy.ProducerState, more bool, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.snapshotAt) > snapshotFor {
-		s.producers, s.more = s.proxy.ProducerStates()
-		withdrawPromises(s.producers, s.proxy)
 		s.snapshotAt = time.Now()
+		s.producers, s.more = s.proxy.ProducerStates()
 	}
-	return s.producers, s.more
+	return s.producers, s.more, s.snapshotAt
 }
 
 func (s *status) state(q producerQuery) *State {
-	s.warnOfStore()
+	s.askKafka()
 	counters, now := s.proxy.Stats(), takeSample(s.proxy.Stats())
-	all, more := s.allProducers()
-	rules := s.proxy.RuleStates()
+	v, unlisted := s.look(), &counts.Of(counters).Unlisted
+	signs := s.signs(v)
+	all := withdrawPromises(v.producers, signs, unlisted)
 	t := &State{
 		Version:   s.version,
 		Started:   s.started,
-		Now:       time.Now(),
+		Now:       v.now,
 		NotReady:  s.notReady(),
 		Bootstrap: s.proxy.Bootstrap(),
 		Known:     len(all),
-		Partial:   more,
+		Partial:   v.more,
 		Totals: Totals{
 			DuplicatesStopped:  now.stopped,
 			Messages:           messagesOf(s.proxy),
@@ -134,15 +140,28 @@ func (s *status) state(q producerQuery) *State {
 			RecordsProtected:   now.protected,
 			BatchesUnprotected: counters.Unprotected.Load(),
 		},
-		Stopped: []Stopped{},
-		Brokers: []Broker{},
-		Notices: s.Warnings.With(grouped(s.proxy.Notices())),
-		Rules:   rulesOf(rules),
-		LeftOut: leftOutOf(counters.Repeats.Last()),
+		Stopped:     []Stopped{},
+		Brokers:     []Broker{},
+		Notices:     merge(signs, false),
+		PastNotices: merge(signs, true),
+		Rules:       rulesOf(v.rules),
+		LeftOut:     leftOutOf(counters.Repeats.Last()),
 	}
 	t.History, t.Totals.Latency = s.history.read(now)
-	t.Producers, t.Matching = q.run(all)
-	pointToNotices(t.Producers, s.proxy, rules)
+	t.Verdict = verdictOf(t.Notices)
+	weakening := concernsOf(signs, unlisted, func(s *sign) bool { return s.level == MayBeLost || s.level == NotProtected })
+	describe := func(p *proxy.ProducerState) Producer {
+		one := producerOf(p)
+		one.Notice, one.Errors = weakening.aboutProducer(v, p), errorsOf(v, p)
+		return one
+	}
+	t.Producers, t.Matching = q.run(all, describe)
+	t.Writers = q.writers(v, all, describe)
+	broker := "KAFKA:9092"
+	if known := s.cluster.Brokers(); len(known) > 0 {
+		broker = known[0].Addr
+	}
+	addDeadLetters(t.Rules, v, counts.Of(counters).DeadLetters.BySource(), broker)
 	for _, one := range s.proxy.Stats().Stopped.Last() {
 		t.Stopped = append(t.Stopped, Stopped{
 			At:        one.At,
@@ -153,7 +172,7 @@ func (s *status) state(q producerQuery) *State {
 			How:       hows[one.How],
 		})
 	}
-	if k := s.proxy.KeyStats(); k.Rules != 0 {
+	if k := v.keys; k.Rules != 0 {
 		t.Keys = &Keys{
 			Stored:        k.Stored,
 			Pending:       k.Pending,

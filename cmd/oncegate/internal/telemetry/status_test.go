@@ -167,7 +167,7 @@ func TestQuestions(t *testing.T) {
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/?"+query, nil)
 		q := parseQuery(r.URL.Query())
-		list, _ := q.run(all)
+		list, _ := q.run(all, producerOf)
 		var got []string
 		for _, p := range list {
 			text, _ := json.Marshal(p.Partition)
@@ -180,7 +180,7 @@ func TestQuestions(t *testing.T) {
 	many := make([]proxy.ProducerState, 2*maxProducers)
 	for limit, want := range map[string]int{"": defaultProducers, "-1": defaultProducers, "x": defaultProducers, "100000": maxProducers} {
 		q := parseQuery(map[string][]string{"limit": {limit}})
-		if list, matching := q.run(many); len(list) != want || matching != len(many) {
+		if list, matching := q.run(many, producerOf); len(list) != want || matching != len(many) {
 			t.Errorf("limit=%s: %d of %d", limit, len(list), matching)
 		}
 	}

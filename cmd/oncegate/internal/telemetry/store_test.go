@@ -1,7 +1,6 @@
 package telemetry
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -27,9 +26,17 @@ func TestANoticeLastsWhileTheStoreIsDown(t *testing.T) {
 	})
 	store.Kill()
 	r.eventually("the store counts as down", func() bool { return r.state("").Keys.StoreDown })
-	if all := r.state("").Notices; len(all) != 1 || !strings.Contains(all[0].What, "the shared store can't be used") {
-		t.Fatalf("the page has the notices %+v", all)
+	r.await(WritesFail, "the shared store can't be used")
+	c := r.dial("shop")
+	r.produce(c, batch(-1, 0, "a"))
+	s := r.await(WritesFail, "the shared store can't be used", "shop orders")
+	if rows := s.Writers.Rows; s.NotReady != "" || len(rows) != 1 || rows[0].ClientID != "shop" || !rows[0].Errors.Failing || s.Known != 1 {
+		t.Errorf("the page has %+v", s)
 	}
 	store.Restart(t)
+	r.eventually("the write succeeds", func() bool { return r.produce(c, batch(-1, 0, "a")).Code == 0 })
 	r.eventually("the notice has gone", func() bool { return len(r.state("").Notices) == 0 })
+	if s := r.await(Protected); s.Writers.Rows[0].Errors.Failing || s.Writers.Rows[0].Errors.Batches == 0 {
+		t.Errorf("the row is %+v", s.Writers.Rows[0])
+	}
 }

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// Warnings are the notices on the status page that don't come from the proxy. Unlike those, they go
-// away when their cause does. The zero value is ready for use.
+// Warnings are the notices on the status page that don't come from the proxy. They go away when
+// their source ends them. The zero value is ready for use.
 type Warnings struct {
 	mu      sync.Mutex
-	byCause map[string]Notice
+	byCause map[string]sign
 }
 
 // Warning is a notice about Oncegate's settings or files.
@@ -24,23 +24,24 @@ type Warning struct {
 // maxDetailLength limits a warning's detail, in bytes. The log has all of it.
 const maxDetailLength = 500
 
+func shortened(detail string) string {
+	if len(detail) <= maxDetailLength {
+		return detail
+	}
+	return strings.ToValidUTF8(detail[:maxDetailLength], "") + "…"
+}
+
 // Show shows a warning, and replaces the last one with the same cause. It reports whether the page
 // changes.
 func (w *Warnings) Show(cause string, one Warning) (changed bool) {
-	n := Notice{What: one.What, Remedy: one.Remedy, Since: time.Now(), For: []Subject{}}
-	if len(one.Detail) > maxDetailLength {
-		one.Detail = strings.ToValidUTF8(one.Detail[:maxDetailLength], "") + "…"
-	}
-	if one.Detail != "" {
-		n.For = append(n.For, Subject{Detail: one.Detail})
-	}
+	n := sign{Subject: Subject{Detail: shortened(one.Detail)}, what: one.What, remedy: one.Remedy, since: time.Now()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if old := w.byCause[cause]; old.What == n.What && slices.Equal(old.For, n.For) {
+	if old := w.byCause[cause]; old.what == n.what && old.Subject == n.Subject {
 		return false
 	}
 	if w.byCause == nil {
-		w.byCause = make(map[string]Notice)
+		w.byCause = make(map[string]sign)
 	}
 	w.byCause[cause] = n
 	return true
@@ -55,13 +56,14 @@ func (w *Warnings) End(cause string) (ended bool) {
 	return ended
 }
 
-// With returns the warnings together with other notices, the oldest first.
-func (w *Warnings) With(notices []Notice) []Notice {
+// signs returns the warnings that are shown.
+func (w *Warnings) signs(now time.Time) (all []sign) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, cause := range slices.Sorted(maps.Keys(w.byCause)) {
-		notices = append(notices, w.byCause[cause])
+		one := w.byCause[cause]
+		one.last = now
+		all = append(all, one)
 	}
-	slices.SortStableFunc(notices, func(a, b Notice) int { return a.Since.Compare(b.Since) })
-	return notices
+	return all
 }

@@ -28,7 +28,7 @@ func TestNotices(t *testing.T) {
 	}
 	t.Cleanup(stop)
 	b.do(chromedp.Navigate("http://" + front(t, "127.0.0.1:0", page).Addr + "/"))
-	b.until("nothing is amiss", `document.getElementById('health').innerText === 'Ready' && document.getElementById('weak').hidden && document.getElementById('warned').hidden`)
+	b.until("nothing is amiss", `document.getElementById('health').innerText === 'No producer yet' && document.getElementById('notices').innerText === ''`)
 	c, err := raw.Dial(d.Oncegate(), time.Minute)
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestNotices(t *testing.T) {
 	if _, err := c.Send(req); err != nil {
 		t.Fatal(err)
 	}
-	b.until("it is named", `/acks=0[^]*<img src=x>[^]*set acks=all/.test(document.getElementById('weak').innerText)`)
+	b.until("it is named", `/acks=0[^]*<img src=x>[^]*set acks=all/.test(document.getElementById('notices').innerText)`)
 }
 
 // Nothing stays green about a producer whose retry is stored twice.
@@ -65,8 +65,8 @@ func TestRetryToAnotherPartition(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b.until("the head points to the notice", `document.getElementById('warned').innerText === '1 notice on protection'`)
-	b.until("it has the remedy", `/another partition[^]*shop · payments[^]*record key/.test(document.getElementById('weak').innerText)`)
+	b.until("the head says so", `document.getElementById('health').innerText === 'Not protected' && document.querySelectorAll('#notices li').length === 1`)
+	b.until("it has the remedy", `/another partition[^]*shop · payments[^]*record key/.test(document.getElementById('notices').innerText)`)
 	b.until("it is counted", `document.getElementById('not-stopped').innerText === '1 message probably stored twice'`)
 	b.until("the promise is gone", `rows().length > 0 && rows().every(r => /Not protected\s+has sent retries to another partition/.test(r))`+helpers)
 }

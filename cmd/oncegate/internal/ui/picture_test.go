@@ -3,6 +3,7 @@ package ui
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"image"
 	"image/color"
 	"image/png"
@@ -40,6 +41,34 @@ func (b *tab) picture(scheme, name string) {
 	}
 	if err := os.WriteFile(filepath.Join(*images, name), small.Bytes(), 0o644); err != nil {
 		b.t.Fatal(err)
+	}
+}
+
+// checkLooks checks that the page fits and can be read, from a phone to a desktop. It saves pictures among the
+// test's artifacts, which go test -artifacts keeps.
+func (b *tab) checkLooks(name string) {
+	b.t.Helper()
+	for _, scheme := range []string{"dark", "light"} {
+		b.scheme(scheme)
+		for _, width := range []int64{360, 800, 1280} {
+			b.do(chromedp.EmulateViewport(width, 1500))
+			if wide := eval[int64](b, `document.documentElement.scrollWidth`); wide > width {
+				b.t.Errorf("%s, %s: the page is %d wide where there is room for %d", name, scheme, wide, width)
+			}
+			if pale := eval[[]string](b, contrast); len(pale) > 0 {
+				b.t.Errorf("%s, %s, %d wide: these are hard to read: %q", name, scheme, width, pale)
+			}
+			picture, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
+			if err == nil {
+				err = os.WriteFile(filepath.Join(b.t.ArtifactDir(), fmt.Sprintf("%s-%s-%d.png", name, scheme, width)), picture, 0o644)
+			}
+			if err != nil {
+				b.t.Fatal(err)
+			}
+		}
+	}
+	if all := b.complaints(); len(all) > 0 {
+		b.t.Errorf("the console says %q", all)
 	}
 }
 

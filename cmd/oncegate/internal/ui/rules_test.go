@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -78,7 +76,7 @@ func TestRules(t *testing.T) {
 	b.do(chromedp.Navigate(page))
 	const rule = `document.querySelectorAll('#rules li')[%d]?.innerText.replace(/\s+/g, ' ').includes(%q) === true`
 	b.until("the counts start at 0", fmt.Sprintf(rule, 0, "orders json:id enforce Stored 0 Skipped 0 Conflicts 0 Without id 0 Real window:"))
-	b.until("nothing is left out", `document.getElementById('no-left').checkVisibility()`)
+	b.until("nothing is left out", `document.getElementById('no-last').checkVisibility()`)
 
 	c, err := raw.Dial(address, wait.Limit)
 	if err != nil {
@@ -108,41 +106,11 @@ func TestRules(t *testing.T) {
 			b.until("a rule says "+text, fmt.Sprintf(rule, i, text))
 		}
 	}
-	b.until("the last records are listed", `(all => all.length === 20 && /<b>shop[^]*orders[^]*Repeats partition 0, offset 7\.[^]*orders json:id/.test(all[0].innerText)
-		&& all[1].innerText.includes('Conflicts with partition 0, offset 0. Stored: only observed.'))(document.querySelectorAll('#left li'))`)
-	b.until("it says what to do", `/audit --suggest[^]*\+content/.test(document.getElementById('weak').innerText)`)
+	b.until("the last records are listed", `(all => all.length === 2 && /<b>shop[^]*orders[^]*Skipped\. The first copy: partition 0, offset 7\./.test(all[0].innerText)
+		&& all[1].innerText.includes('other content. Stored: only observed. The first copy: partition 0, offset 0. At least 18 more'))(document.querySelectorAll('#last li'))`)
+	b.until("it says what to do", `/differ from the stored ones in json:n\.[^]*don't enforce this rule[^]*--suggest/.test(document.getElementById('notices').innerText)`)
 	b.until("a notice weakens a promise", `rows().some(r => /orders[^]*Each id stored once\s+its messages have ids/.test(r)) && rows().some(r => /clicks[^]*see the notices/.test(r))`+helpers)
 	b.until("no content is shown", `!document.body.innerText.includes('secret')`)
 
-	for _, scheme := range []string{"dark", "light"} {
-		b.scheme(scheme)
-		for _, width := range []int64{360, 800, 1280} {
-			b.do(chromedp.EmulateViewport(width, 900))
-			if !eval[bool](b, `[document.documentElement, document.getElementById('left')].every(e => e.scrollWidth <= e.clientWidth)`) {
-				t.Errorf("%s: the page or the list does not fit a width of %d", scheme, width)
-			}
-			if pale := eval[[]string](b, contrast); len(pale) > 0 {
-				t.Errorf("%s, %d wide: these are hard to read: %s", scheme, width, strings.Join(pale, "; "))
-			}
-			if scheme == "light" {
-				b.keepPicture(width)
-			}
-		}
-	}
-	if all := b.complaints(); len(all) > 0 {
-		t.Errorf("the console says\n%s", strings.Join(all, "\n"))
-	}
-}
-
-// keepPicture saves the top of the page among the test's artifacts, which go test -artifacts keeps.
-func (b *tab) keepPicture(width int64) {
-	b.t.Helper()
-	b.do(chromedp.EmulateViewport(width, 2200))
-	picture, err := chromedp.Run(b.ctx, chromedp.CaptureScreenshot())
-	if err == nil {
-		err = os.WriteFile(filepath.Join(b.t.ArtifactDir(), fmt.Sprint(width, ".png")), picture, 0o644)
-	}
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	b.checkLooks("rules")
 }

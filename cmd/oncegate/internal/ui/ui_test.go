@@ -157,7 +157,7 @@ func TestStatusPage(t *testing.T) {
 	address := "http://" + server.Addr + "/"
 
 	b.do(chromedp.Navigate(address))
-	b.until("it is ready", `document.getElementById('health').innerText === 'Ready'`)
+	b.until("it is ready", `document.getElementById('health').innerText === 'No producer yet'`)
 	b.until("a newcomer is told what to do", fmt.Sprintf(`document.getElementById('no-producers').innerText.includes('Point one at %s')`, d.Oncegate()))
 
 	writing, end := context.WithCancel(t.Context())
@@ -172,7 +172,7 @@ func TestStatusPage(t *testing.T) {
 	const number = `Number(document.getElementById('stopped').innerText.replace(',', ''))`
 	b.until("duplicates are stopped", number+" > 0")
 	b.until("the number grows", fmt.Sprintf("%s > %d", number, eval[int](b, number)))
-	b.until("each producer is there", `rows().length === 7`+helpers)
+	b.until("each producer is there once", `rows().length === 3 && document.getElementById('count').innerText === '3'`+helpers)
 	b.until("the plots have something to show", `document.querySelector('#protected-plot path').getAttribute('d') !== ''`)
 	b.until("it is told which duplicate was stopped, and why", `/payments|orders/.test(document.querySelector('#last li').innerText) && /Oncegate|idempotent/.test(document.querySelector('#last li small').innerText)`)
 	b.until("Kafka's own merit is apart", `/[0-9] sent again \(Kafka would have stopped these, too\)/.test(document.getElementById('harmless').innerText)`)
@@ -184,6 +184,13 @@ func TestStatusPage(t *testing.T) {
 		b.picture("light", "status.png")
 		b.picture("dark", "status-dark.png")
 	}
+	t.Run("a row opens to its partitions", func(t *testing.T) {
+		const opener = `.open:not([hidden])`
+		b.do(chromedp.Focus(chromedp.CSS(opener)), chromedp.KeyEvent("\r"))
+		b.until("they are listed", `rows().filter(r => /partition \d/.test(r)).length === 3 && document.activeElement.ariaExpanded === 'true'`+helpers)
+		b.do(chromedp.KeyEvent("\r"))
+		b.until("they are gone", `rows().length === 3`+helpers)
+	})
 	t.Run("client ids are text", func(t *testing.T) {
 		c, err := raw.Dial(d.Oncegate(), time.Minute)
 		if err != nil {
@@ -202,7 +209,7 @@ func TestStatusPage(t *testing.T) {
 		b.do(chromedp.SendKeys(chromedp.ID("search"), "xyz"))
 		b.until("none is left", `rows().length === 0 && document.getElementById('no-producers').innerText === 'No producer matches “CLICKS acksxyz”.'`+helpers)
 		b.do(chromedp.Navigate(address))
-		b.until("all are back", `rows().length >= 7`+helpers)
+		b.until("all are back", `rows().length >= 3`+helpers)
 	})
 	t.Run("sort by keyboard", func(t *testing.T) {
 		b.do(chromedp.Focus(chromedp.CSS("[data-sort=client]")), chromedp.KeyEvent("\r"))
@@ -255,7 +262,7 @@ func TestStatusPage(t *testing.T) {
 	server.Close()
 	b.until("the page says that Oncegate is gone", `document.getElementById('health').innerText === 'No connection' && document.getElementById('trouble').innerText.startsWith('Oncegate does not answer.')`)
 	front(t, server.Addr, page)
-	b.until("it comes back by itself", `document.getElementById('health').innerText === 'Ready' && document.getElementById('trouble').hidden`)
+	b.until("it comes back by itself", `document.getElementById('health').innerText === 'Not protected' && document.getElementById('trouble').hidden`)
 }
 
 func (b *tab) scheme(name string) {

@@ -1,9 +1,9 @@
 package keying
 
 import (
-	"go.uber.org/zap"
-
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
@@ -45,11 +45,32 @@ func (rep *reporter) countSkipped(kb *keyed.Batch, n int) {
 	conflicts := kb.Verdict.Changed
 	rep.cfg.Stats.KeysChanged.Add(uint64(conflicts))
 	if conflicts > 0 {
+		var all []counts.Conflict
+		for r := range kb.Verdict.Repeats() {
+			all = appendConflict(all, r)
+		}
+		rep.sampleConflicts(kb.Rule, kb.Topic, rep.view.RecordsOf(kb.Index), all)
 		rep.client.NoticeOnce(notices.Notice{
 			What:   "a client sends messages with a known id but other content; these messages are skipped",
 			Remedy: "if they are different messages, give each its own id, and add conflict=reject or dead-letter= to the rule so that none is lost; if they differ only in a time, all is well",
 			Topic:  kb.Topic,
 		})
+	}
+}
+
+// appendConflict appends r if it is a conflict.
+func appendConflict(all []counts.Conflict, r keys.Repeat) []counts.Conflict {
+	if !r.Conflicts {
+		return all
+	}
+	return append(all, counts.Conflict{Record: r.Index, Partition: r.Original.Partition, Offset: r.Original.Offset})
+}
+
+// sampleConflicts offers the conflicts of a batch to the status page, which finds out how they differ.
+func (rep *reporter) sampleConflicts(rule *keyed.Rule, topic string, raw []byte, all []counts.Conflict) {
+	if len(all) > 0 {
+		of := counts.RuleTopic{Rule: rep.cfg.Stats.Rules.Of(rule.Name()).Name, Topic: topic}
+		rep.client.Counts().ConflictSamples.Offer(of, raw, all)
 	}
 }
 
@@ -155,8 +176,10 @@ func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule
 	t := tally{rule: rule, topic: topic}
 	counters := decoded.Counters(&identity)
 	var repeatCounters []string // the retry counters that repeats have
+	var conflicts []counts.Conflict
 	rep.cfg.Keys.Observe(rule, topic, topicID, got.Records, part.Index, offset, func(r keys.Repeat) {
 		t.repeat(r)
+		conflicts = appendConflict(conflicts, r)
 		for ; len(counters) > 0 && counters[0].Record <= r.Index; counters = counters[1:] {
 			if counters[0].Record == r.Index {
 				repeatCounters = append(repeatCounters, counters[0].Header)
@@ -170,6 +193,7 @@ func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule
 	if !isNew { // the broker has recognised a retry
 		return
 	}
+	rep.sampleConflicts(rule, topic, raw, conflicts)
 	t.NoID = uint64(len(got.Lacking))
 	t.Stored = uint64(got.Declared) - t.Repeated
 	rep.add(&t)
@@ -187,11 +211,11 @@ func (rep *reporter) countOtherValues(kb *keyed.Batch) {
 	}
 	n := rep.cfg.Keys.CountOtherValues(kb)
 	rep.cfg.Stats.OtherValues.Add(uint64(n))
-	if n == 0 {
-		return
-	}
-	isFirst := rep.cfg.loggedOtherValues.ForName(rep.client.Name())
-	if isFirst {
-		rep.client.Log().Warn("a client sends other values under record keys that are stored already; these messages are stored, too", zap.String("topic", kb.Topic), zap.Int("records", n))
+	if n > 0 {
+		rep.client.NoticeOnce(notices.Notice{
+			What:   "a client sends other values under record keys that are stored already; these messages are stored, too",
+			Remedy: "the rule's identity " + identity.KeyMeaning,
+			Topic:  kb.Topic,
+		})
 	}
 }

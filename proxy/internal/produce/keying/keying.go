@@ -44,7 +44,6 @@ type Config struct {
 	Keys    *keyed.Keys // nil if no topic has a rule
 	Windows *windows.Table
 
-	loggedOtherValues   notices.Once // by client id
 	loggedRejected      notices.Once // by topic
 	registry            registryFailures
 	unknownPolicies     sync.Map      // the ids of the topics whose cleanup.policy a broker has refused to tell

@@ -8,9 +8,19 @@ const plural = (n, one, many) => `${number(n)} ${n === 1 ? one : many}`;
 const view = new URLSearchParams(location.search);
 
 let heard = 0; // when Oncegate answered last
+let shown; // the state that the page shows
+const opened = new Set(); // the producers whose partitions are shown
 
 const promises = {once: 'Library’s retries stored once', retry_once: 'Equal retries stored once', kafka: 'Kafka’s own', none: 'Not protected'};
 const hasIDs = p => p.promise === 'once' && !p.why.includes('producer id');
+// The levels of notices and verdicts, the worst first.
+const levels = {writes_fail: 'Writes fail', may_be_lost: 'Messages may be lost', not_protected: 'Not protected', protected: 'Protected', info: ''};
+const rank = n => Object.keys(levels).indexOf(n.level);
+// What these identities compare is easily misread.
+const identities = {
+  key: 'key compares the record key together with the whole value, so a repeat with another value is stored. For the record key alone, write record-key.',
+  content: 'content compares the record key and the whole value, so a repeat with another value is stored.',
+};
 const reasons = {
   answered: 'An idempotent client sent a batch again. Kafka alone would have stored it once, too.',
   left_out: 'The client sent messages again, and Oncegate recognised them.',
@@ -38,8 +48,8 @@ function latency(seconds) {
 // put changes a text only if it differs. So a selection stays, and screen readers say nothing twice.
 // Characters that can't be seen, or that would turn the text around, are shown as escapes.
 function put(element, text) {
-  const shown = String(text).replace(/[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, c => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
-  if (element.textContent !== shown) element.textContent = shown;
+  const safe = String(text).replace(/[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, c => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  if (element.textContent !== safe) element.textContent = safe;
 }
 
 // short cuts the middle out of a long name. A client id may have 32,767 bytes.
@@ -55,35 +65,63 @@ function list(container, template, items, fill) {
   items.forEach((item, i) => fill(container.children[i], item));
 }
 
+const keyOf = w => JSON.stringify([w.client_id, w.host, w.topic]);
+
+// rowsOf returns a row for each producer and topic, and after an opened one a row for each of its partitions.
+function rowsOf(writers) {
+  return writers.flatMap(w => [w, ...(opened.has(keyOf(w)) ? w.partitions.map(p => ({...p, identity: w.identity})) : [])]);
+}
+
+function promiseOf(p) {
+  if (p.errors?.failing) return ['none', levels.writes_fail, ''];
+  const byContent = Object.hasOwn(identities, p.identity);
+  const name = !hasIDs(p) ? promises[p.promise] : byContent ? 'Equal messages stored once' : 'Each id stored once';
+  if (p.notice) return ['weaker', name, 'with an exception: see the notices above'];
+  return [p.promise, name, !hasIDs(p) ? p.why : byContent ? 'compared by record key and value' : 'its messages have ids'];
+}
+
+function fillOpener(button, w) {
+  const key = keyOf(w), isOpen = opened.has(key), count = w.partition_count;
+  put(button, isOpen && count > w.partitions.length ? `${w.partitions.length} of ${number(count)} partitions` : plural(count, 'partition', 'partitions'));
+  button.setAttribute('aria-expanded', isOpen);
+  button.onclick = () => {
+    if (!opened.delete(key)) opened.add(key);
+    showProducers(shown);
+  };
+}
+
 function fillProducer(now) {
   return (row, p) => {
-    const [client, topic, batches, last, promise] = row.children;
-    row.className = p.connected ? '' : 'gone';
-    put(client.children[0], short(p.client_id) || 'unknown client');
-    put(client.children[1], !p.connected ? 'disconnected' : p.host === 'loopback' ? 'this machine' : p.host);
-    put(topic.children[0], p.partition < 0 ? 'any topic' : p.topic || 'unknown topic');
-    put(topic.children[1], p.partition < 0 ? '' : `partition ${p.partition}`);
+    const [client, topic, batches, last, promise] = row.children, opener = topic.querySelector('button');
+    const isPartition = !p.partitions, isFollowed = isPartition || p.partition_count > 0;
+    row.className = isPartition ? 'partition' : p.connected ? '' : 'gone';
+    put(client.children[0], isPartition ? '' : short(p.client_id) || 'unknown client');
+    put(client.children[1], isPartition ? '' : !p.connected ? 'disconnected' : p.host === 'loopback' ? 'this machine' : p.host);
+    put(topic.children[0], isPartition ? `partition ${p.partition}` : isFollowed ? p.topic || 'unknown topic' : 'any topic');
+    opener.hidden = !p.partition_count;
+    if (!opener.hidden) fillOpener(opener, p);
     const waiting = Math.min(5, p.waiting), flying = Math.min(5 - waiting, p.in_flight), stored = Math.min(5 - waiting - flying, p.stored);
     const kinds = [...Array(stored).fill('stored'), ...Array(flying).fill('flying'), ...Array(waiting).fill('waiting')];
     [...batches.children[0].children].forEach((cell, i) => { cell.className = kinds[i] || ''; });
-    batches.children[0].hidden = p.partition < 0;
-    put(batches.children[1], p.partition < 0 ? 'not followed' : `${p.stored} stored, ${p.in_flight} in flight, ${p.waiting} waiting`);
+    batches.children[0].hidden = !isFollowed;
+    put(batches.children[1], isFollowed ? `${p.stored} stored, ${p.in_flight} in flight, ${p.waiting} waiting` : 'not followed');
     put(last, p.last ? ago(now, p.last) : '');
-    put(promise.children[0], hasIDs(p) ? 'Each id stored once' : promises[p.promise]);
-    promise.children[0].className = `promise ${p.notice ? 'weaker' : p.promise}`;
-    put(promise.children[1], p.notice ? 'with an exception: see the notices above' : hasIDs(p) ? 'its messages have ids' : p.why);
+    const [kind, name, why] = promiseOf(p), e = p.errors;
+    put(promise.children[0], name);
+    promise.children[0].className = `promise ${kind}`;
+    put(promise.children[1], isPartition ? '' : why);
+    put(promise.children[2], e ? `${plural(e.batches, 'error', 'errors')}: ${e.code}, ${ago(now, e.last)}` : '');
     promise.title = p.notice;
   };
 }
 
-function fillDuplicate(now) {
-  return (item, d) => {
-    const [client, place, time] = item.children[0].children;
-    put(client, short(d.client_id) || 'unknown client');
-    put(place, d.topic ? `${d.topic}/${d.partition}` : '');
-    put(time, ago(now, d.at));
-    put(item.children[1], reasons[d.how]);
-  };
+function showProducers(state) {
+  const w = state.writers, searched = view.get('q');
+  list(get('producers'), 'producer', rowsOf(w.rows), fillProducer(new Date(state.now)));
+  put(get('count'), searched ? `${number(w.matching_clients)} of ${number(w.clients)}` : `${number(w.clients)}${state.partial ? ' and more' : ''}`);
+  get('no-producers').hidden = w.matching > 0;
+  put(get('no-producers'), searched ? `No producer matches “${searched}”.` : `No producer yet. Point one at ${state.bootstrap}, and it shows up here.`);
+  get('more').hidden = w.rows.length >= Math.min(w.matching, 500);
 }
 
 // length is like span, but has two units, so that a window that is a little short does not look whole.
@@ -102,53 +140,111 @@ function fillFigure(item, [name, n, isOdd]) {
   item.className = isOdd && n > 0 ? 'odd' : '';
 }
 
-function fillRule(item, r) {
-  const [title, figures, keys, doubt] = item.children;
+// fillRule takes inDoubt, which is true if a notice doubts that the rule's conflicts are repeats.
+function fillRule(item, [r, inDoubt]) {
+  const [title, figures, keys, doubt, letters] = item.children;
   const observes = r.mode === 'observe', options = ['conflict', 'missing'].filter(name => r[name] === 'reject');
+  const dead = r.dead_letters, commands = dead?.restore ?? [];
   put(title.children[0], r.rule);
-  put(title.children[1], [r.mode, ...options.map(name => `${name}=reject`)].join(' '));
+  put(title.children[1], [r.mode, ...options.map(name => `${name}=reject`), ...(dead ? [`dead-letter=${dead.topic}`] : [])].join(' '));
   title.children[1].className = `mode ${r.mode}`;
   list(figures, 'figure', [
     ['Stored', r.stored],
     (!observes || r.left_out > 0) && ['Skipped', r.left_out],
     (observes || r.repeated > 0) && [observes ? 'Would be skipped' : 'Repeats while observed', r.repeated],
-    ['Conflicts', r.conflicts, true],
+    ['Conflicts', r.conflicts, inDoubt],
     ['Without id', r.no_id, true],
     (options.length > 0 || r.rejected > 0) && ['Rejected', r.rejected, true],
+    dead && ['Dead letters', dead.written],
   ].filter(Boolean), fillFigure);
   put(keys, `Real window: ${length(r.window_seconds)} of ${length(r.configured_window_seconds)}. `
     + (r.keys === null ? 'Its ids are in the shared store.' : `${plural(r.keys, 'id', 'ids')} in memory.`)
-    + (r.keys_dropped ? ` ${plural(r.keys_dropped, 'id', 'ids')} forgotten early: raise IDEMPOTENCY_BYTES.` : ''));
+    + (r.keys_dropped ? ` ${plural(r.keys_dropped, 'id', 'ids')} forgotten early: raise IDEMPOTENCY_BYTES.` : '')
+    + r.rule.split(' ')[1].split('+').filter(part => Object.hasOwn(identities, part)).map(part => ` ${identities[part]}`).join(''));
   put(doubt, [
     r.lacks && `Most messages have no id: ${r.lacks}.`,
-    r.many_conflict && 'Many messages conflict: they are repeats with a change, or the rule is wrong.',
+    r.many_conflict && inDoubt && 'Many messages conflict: they are repeats with a change, or the rule is wrong.',
   ].filter(Boolean).join(' '));
+  letters.hidden = commands.length === 0;
+  put(letters.children[0], commands.some(c => c.endsWith('REAL-ID'))
+    ? 'If the rule is wrong, correct it. Then put the missing messages back, with the corrected identity as REAL-ID:'
+    : 'To put back the messages that the earlier rule has skipped:');
+  list(letters.children[1], 'command', commands, put);
+}
+
+// repeatsOf returns the last repeats, the newest first. Those that follow each other and are alike are counted.
+function repeatsOf(state) {
+  const byID = state.left_out.map(r => ({
+    ...r,
+    text: `${r.conflict ? 'Known id, but other content' : 'Known id'}. ${r.observed ? 'Stored: only observed' : 'Skipped'}.`,
+    place: `partition ${r.original.partition}, offset ${r.original.offset < 0 ? 'unknown' : r.original.offset}`,
+  }));
+  // A batch with a known id is in both lists.
+  const retries = state.stopped.filter(d => d.how !== 'left_out' || !byID.some(r => r.topic === d.topic && !r.observed));
+  const all = [...byID, ...retries.map(d => ({...d, text: reasons[d.how]}))].sort((a, b) => new Date(b.at) - new Date(a.at));
+  const counted = [];
+  for (const r of all) {
+    const last = counted.at(-1);
+    if (last && ['client_id', 'topic', 'text'].every(name => last[name] === r[name])) last.others++; else counted.push({...r, others: 0});
+  }
+  return counted.slice(0, 5);
 }
 
 function fillRepeat(now) {
   return (item, r) => {
-    const [head, what, rule] = item.children, [client, topic, time] = head.children;
+    const [head, what] = item.children, [client, topic, time] = head.children;
     put(client, short(r.client_id) || 'unknown client');
     put(topic, r.topic);
     put(time, ago(now, r.at));
-    const place = `partition ${r.original.partition}, offset ${r.original.offset < 0 ? 'unknown' : r.original.offset}`;
-    put(what, `${r.conflict ? 'Conflicts with' : 'Repeats'} ${place}.${r.observed ? ' Stored: only observed.' : ''}`);
-    what.className = r.conflict ? 'odd' : '';
-    put(rule, `Rule: ${r.rule}`);
+    put(what, [r.text, r.place && `The first copy: ${r.place}.`, r.others && `At least ${r.others} more before it.`].filter(Boolean).join(' '));
   };
 }
 
 const sentence = text => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 
-function fillNotice(now) {
+// subjectsOf names the first clients and topics of a notice. It omits a topic that is also named with a client.
+function subjectsOf(n) {
+  const all = n.for.filter(s => s.client_id || !n.for.some(other => other.client_id && other.topic === s.topic && other.detail === s.detail));
+  const few = all.slice(0, 5).map(s => [short(s.client_id), short(s.topic), s.detail].filter(Boolean).join(' · ')).join(', ');
+  const others = n.more ? ' and many more' : all.length > 5 ? ` and ${all.length - 5} more` : '';
+  return few ? `${few}${others}. ` : '';
+}
+
+function fillNotice(now, verdict) {
   return (item, n) => {
-    const [what, whom, remedy] = item.children;
-    const few = n.for.slice(0, 5).map(s => [short(s.client_id), short(s.topic), s.detail].filter(Boolean).join(' · ')).join(', ');
-    const others = n.more ? ' and many more' : n.for.length > 5 ? ` and ${n.for.length - 5} more` : '';
-    put(what, sentence(n.what));
-    put(whom, `${few ? `${few}${others}. ` : ''}First seen ${ago(now, n.since)}.`);
-    put(remedy, `What to do: ${n.remedy}.`);
+    const [head, whom, remedy] = item.children;
+    item.className = n.level;
+    put(head.children[0], n.level === verdict ? '' : levels[n.level]);
+    put(head.children[1], sentence(n.what));
+    const first = ago(now, n.since), last = ago(now, n.last);
+    put(whom, `${subjectsOf(n)}First seen ${first}${last === first || last === 'now' ? '' : `, last seen ${last}`}.`);
+    put(remedy.children[1], `${n.remedy}.`);
   };
+}
+
+// showHead puts a verdict into the head and the title.
+function showHead(level, words) {
+  put(get('health'), words);
+  get('health').className = level;
+  document.title = `${words} · Oncegate`;
+}
+
+function showVerdict(state) {
+  const now = new Date(state.now), level = state.verdict.level, past = state.past_notices;
+  const isIdle = level === 'protected' && state.known === 0, words = isIdle ? 'No producer yet' : levels[level];
+  showHead(isIdle ? 'idle' : level, words);
+  get('verdict').hidden = false;
+  get('verdict').className = isIdle ? 'idle' : level;
+  put(get('verdict-title'), words);
+  put(get('verdict-detail'), isIdle ? `Oncegate is ready. Set a producer’s bootstrap server to ${state.bootstrap}.`
+    : level === 'protected' ? 'Oncegate sees nothing wrong. Each producer’s row says what it is promised.' : '');
+  const ranked = state.notices.toSorted((a, b) => rank(a) - rank(b)), infos = ranked.filter(n => n.level === 'info');
+  list(get('notices'), 'notice', ranked.filter(n => n.level !== 'info'), fillNotice(now, level));
+  list(get('infos'), 'notice', infos, fillNotice(now));
+  get('remarks').hidden = infos.length === 0;
+  list(get('past-notices'), 'notice', past.toSorted((a, b) => rank(a) - rank(b)), fillNotice(now));
+  get('past').hidden = past.length === 0;
+  put(get('past-title'), `${plural(past.length, 'past notice', 'past notices')}${past.some(n => n.level === 'may_be_lost') ? ': messages may have been lost earlier' : ''}`);
 }
 
 function fillBroker(row, b) {
@@ -190,12 +286,11 @@ function harmless(m) {
 
 function show(state) {
   heard = Date.now();
+  shown = state;
   const now = new Date(state.now), t = state.totals, h = state.history;
   document.body.classList.remove('stale');
-  put(get('health'), state.not_ready ? 'Not ready' : 'Ready');
-  get('health').className = state.not_ready ? 'bad' : 'good';
-  get('trouble').hidden = !state.not_ready;
-  put(get('trouble'), state.not_ready ? `Clients have to wait: ${state.not_ready}` : '');
+  get('trouble').hidden = true;
+  showVerdict(state);
   put(get('about'), `${state.version}, started ${ago(now, state.started)}`);
 
   put(get('stopped'), number(t.duplicates_stopped));
@@ -212,32 +307,13 @@ function show(state) {
   const minutes = Math.round(Math.max(12, h.latency.length) * h.step_seconds / 60);
   put(get('span'), `Plots: the last ${minutes === 1 ? 'minute' : `${minutes} minutes`}`);
 
-  list(get('notices'), 'weakness', state.notices, fillNotice(now));
-  get('weak').hidden = state.notices.length === 0;
-  get('warned').hidden = state.notices.length === 0;
-  put(get('warned'), `${plural(state.notices.length, 'notice', 'notices')} on protection`);
-
-  list(get('rules'), 'rule', state.rules, fillRule);
-  list(get('left'), 'repeat', state.left_out, fillRepeat(now));
+  const doubts = r => state.notices.some(n => n.level !== 'info' && n.what.includes(`rule ${r.rule} `));
+  list(get('rules'), 'rule', state.rules.map(r => [r, r.conflict === 'reject' || doubts(r)]), fillRule);
   get('by-rule').hidden = state.rules.length === 0;
-  get('left').hidden = state.left_out.length === 0;
-  get('no-left').hidden = state.left_out.length > 0;
-
-  list(get('producers'), 'producer', state.producers, fillProducer(now));
-  const searched = view.get('q');
-  put(get('count'), searched ? `${number(state.matching)} of ${number(state.known)}` : `${number(state.known)}${state.partial ? ' and more' : ''}`);
-  get('no-producers').hidden = state.matching > 0;
-  put(get('no-producers'), searched ? `No producer matches “${searched}”.` : `No producer yet. Point one at ${state.bootstrap}, and it shows up here.`);
-  get('more').hidden = state.producers.length >= Math.min(state.matching, 500);
-
-  list(get('last'), 'duplicate', state.stopped.slice(0, 5), fillDuplicate(now));
-  get('no-last').hidden = state.stopped.length > 0;
-  const k = state.keys;
-  get('keys').hidden = !k;
-  if (k) put(get('keys-detail'), k.rebuilding ? 'Being read from their topics. Until then, producers of these topics have to wait.'
-    : k.store_down ? 'The shared store can’t be used. The log says why.'
-    : `${plural(k.left_out, 'message', 'messages')} skipped. Oncegate knows ${plural(k.stored, 'id', 'ids')} from the last ${span(k.window_seconds)}.`
-      + (k.repeated ? ` With enforce, ${plural(k.repeated, 'more message', 'more messages')} would have been skipped.` : ''));
+  showProducers(state);
+  const repeats = repeatsOf(state);
+  list(get('last'), 'repeat', repeats, fillRepeat(now));
+  get('no-last').hidden = repeats.length > 0;
   list(get('brokers'), 'broker', state.brokers, fillBroker);
   get('no-brokers').hidden = state.brokers.length > 0;
 }
@@ -248,8 +324,8 @@ let source, again;
 function lost() {
   if (document.body.classList.contains('stale')) return;
   document.body.classList.add('stale');
-  put(get('health'), 'No connection');
-  get('health').className = 'bad';
+  showHead('writes_fail', 'No connection');
+  get('verdict').hidden = true;
   get('trouble').hidden = false;
   put(get('trouble'), heard ? `Oncegate does not answer. This page shows how it was at ${new Date(heard).toLocaleTimeString('en-GB')}, and tries again.` : 'Oncegate does not answer. This page tries again.');
 }

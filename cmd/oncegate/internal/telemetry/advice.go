@@ -1,0 +1,80 @@
+package telemetry
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy"
+)
+
+// advise fits a sign about repeats to its rule's options, and to what is known of the rule's conflicts. The log
+// can't, since it speaks at the first repeat.
+func (s *status) advise(one *sign) {
+	r := one.rule
+	if one.cause != ofRepeats || one.level == WritesFail {
+		return
+	}
+	if one.isPast {
+		if one.level == MayBeLost {
+			one.remedy = "if they were messages of their own, put them back from the rule's dead-letter topic with 'oncegate restore'; without one, send them again"
+		}
+		return
+	}
+	if r == nil || r.Conflicts == 0 || r.Rule.RejectConflicts && !r.Rule.Observe {
+		return
+	}
+	one.Detail = ""
+	found := s.conflicts.Of(counts.RuleTopic{Rule: r.Name, Topic: one.Topic})
+	share := func(repeats uint64) string { // the counts may be from a time when the rule had another mode
+		all := r.Stored + r.LeftOut + r.Repeated + r.NoID + r.Rejected
+		return fmt.Sprintf("%d of its %d messages, which have a known id but other content", min(r.Conflicts, repeats), all)
+	}
+	if r.Rule.Observe {
+		one.what = "with enforce, the rule " + r.Name + " would have skipped " + share(r.Repeated) + howTheyDiffer(found)
+		one.remedy = "unless they are repeats, don't enforce this rule; " + findIDAdvice(one.Topic)
+		if found.OnlyRetimed() {
+			one.remedy = "if they are repeats with a new time, change observe to enforce; if each time is an event of its own, first add that field to the identity"
+		}
+		return
+	}
+	one.what = "the rule " + r.Name + " has skipped " + share(r.LeftOut) + howTheyDiffer(found)
+	accepting := s.acceptingRules.Load()
+	switch {
+	case found.OnlyRetimed():
+		one.level = Info
+		one.remedy = "nothing, if they are repeats with a new time; if each time is an event of its own, add that field to the identity"
+	case accepting != nil && slices.Contains(*accepting, r.Name):
+		one.level = Info
+		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + findIDAdvice(one.Topic)
+	case deadLetterOf(r) != "":
+		one.remedy = fmt.Sprintf("they are kept in %s. If they are messages of their own, correct the rule, and then put them back with the command under the rule; %s. "+
+			"If they are repeats, add conflict=drop to the rule", deadLetterOf(r), findIDAdvice(one.Topic))
+	default:
+		one.remedy = fmt.Sprintf("if they are messages of their own, they are lost and must be sent again. Change enforce to observe now, or add dead-letter=TOPIC to keep further ones; then correct the rule: %s. "+
+			"If they are repeats, add conflict=drop to the rule", findIDAdvice(one.Topic))
+	}
+}
+
+func findIDAdvice(topic string) string {
+	return "'oncegate audit --topic " + topic + " --suggest' looks for a better id"
+}
+
+// howTheyDiffer returns a sentence to append, or "" if no conflict was compared.
+func howTheyDiffer(found conflicts.Finding) string {
+	switch {
+	case found.Different > 0:
+		return ". They differ from the stored ones in " + found.Parts()
+	case found.OnlyRetimed():
+		return fmt.Sprintf(". The %d that were compared differ only in %s", found.Retimed, found.Parts())
+	}
+	return ""
+}
+
+// deadLetterOf returns a rule's dead-letter topic, or "" if it has none.
+func deadLetterOf(r *proxy.RuleState) string {
+	_, topic := records.CutDeadLetter(r.Rule.Parts)
+	return topic
+}

@@ -1,0 +1,148 @@
+package telemetry
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/proxy"
+)
+
+// Verdict is the worst thing that the page knows.
+type Verdict struct {
+	Level Level  `json:"level"`
+	Why   string `json:"why"` // the text of the worst notice; "" if the level is Protected
+}
+
+// Notice is one cause, with all the clients and topics that it concerns.
+type Notice struct {
+	Level  Level     `json:"level"`
+	What   string    `json:"what"`
+	Remedy string    `json:"remedy"`
+	Also   []string  `json:"also"` // the other messages in the log that have this cause
+	Since  time.Time `json:"since"`
+	Last   time.Time `json:"last"` // when the cause was last seen
+	For    []Subject `json:"for"`  // empty if it concerns all
+	More   bool      `json:"more"` // it also concerns others
+}
+
+// Subject is a client or topic that a notice concerns. Each field may be empty.
+type Subject struct {
+	ClientID string `json:"client_id"`
+	Topic    string `json:"topic"`
+	Detail   string `json:"detail"` // such as the name of a header
+}
+
+// maxSubjects limits Notice.For.
+const maxSubjects = 100
+
+// sign is one thing that the proxy has logged, or that the page has found itself, for one subject.
+type sign struct {
+	Subject
+	what, remedy string
+	since, last  time.Time
+	more         bool // it stands for further subjects, too
+	ruleChanged  bool // its topic has got another rule since last
+
+	logged string           // what, as the log has it
+	rule   *proxy.RuleState // of its topic; may be nil
+	noticeKind
+	order  int // of its kind
+	isPast bool
+}
+
+// signs returns all signs, each with its kind and with advice that fits its rule.
+func (s *status) signs(v *scene) []sign {
+	var all []sign
+	for _, n := range s.proxy.Notices() {
+		one := sign{Subject: Subject{n.ClientID, n.Topic, n.Detail}, what: n.What, remedy: n.Remedy, since: n.At, more: n.More}
+		concern := counts.Concern{What: n.What, Client: n.ClientID, Topic: n.Topic}
+		one.last, one.ruleChanged = counts.Of(s.proxy.Stats()).Sightings.Of(concern).Last()
+		all = append(all, one)
+	}
+	all = slices.Concat(all, s.Warnings.signs(v.now), s.outages(v))
+	for i := range all {
+		one := &all[i]
+		one.logged, one.rule = one.what, v.ruleOf(one.Topic)
+		one.noticeKind, one.order = kindOf(one.what)
+		if one.what == counts.Exceptions[counts.Resent].What && one.rule != nil && one.rule.Rule.Observe && one.rule.Repeated > 0 {
+			one.cause = ofRepeats // its remedy is to enforce the rule
+		}
+		switch {
+		case one.ends == nil:
+		case one.more: // nothing is known of the other subjects
+			one.isPast = quietFor(lossShownFor)(v, one)
+		default:
+			one.isPast = one.ends(v, one)
+		}
+		s.advise(one)
+	}
+	return append(all, failingWrites(v, all)...)
+}
+
+// merge returns one notice for each cause among the current signs, or among the past ones. The oldest comes first.
+func merge(all []sign, past bool) []Notice {
+	all = slices.DeleteFunc(slices.Clone(all), func(s sign) bool { return s.isPast != past })
+	slices.SortStableFunc(all, func(a, b sign) int { return cmp.Or(a.level.rank()-b.level.rank(), a.order-b.order) })
+	type key struct {
+		cause              cause
+		rule, what, remedy string
+	}
+	list, index := []Notice{}, make(map[key]int)
+	for i := range all {
+		s := &all[i]
+		byText := key{what: s.what, remedy: s.remedy}
+		byCause := byText
+		if s.cause != "" {
+			byCause = key{cause: s.cause}
+		}
+		if s.rule != nil && (s.cause == ofRepeats || s.cause == ofMissingIDs) {
+			byCause.rule = s.rule.Name
+		}
+		at, known := index[byCause]
+		if !known {
+			at, known = index[byText]
+		}
+		if !known {
+			at = len(list)
+			list = append(list, Notice{Level: s.level, What: s.what, Remedy: s.remedy, Also: []string{}, Since: s.since, For: []Subject{}})
+			index[byText] = at
+		}
+		index[byCause] = at
+		list[at].add(s)
+	}
+	slices.SortStableFunc(list, func(a, b Notice) int { return a.Since.Compare(b.Since) })
+	return list
+}
+
+func (n *Notice) add(s *sign) {
+	if s.logged != "" && s.logged != n.What && !slices.Contains(n.Also, s.logged) {
+		n.Also = append(n.Also, s.logged)
+	}
+	if s.since.Before(n.Since) {
+		n.Since = s.since
+	}
+	if s.last.After(n.Last) {
+		n.Last = s.last
+	}
+	n.More = n.More || s.more
+	switch {
+	case s.Subject == Subject{}, slices.Contains(n.For, s.Subject):
+	case len(n.For) == maxSubjects:
+		n.More = true
+	default:
+		n.For = append(n.For, s.Subject)
+	}
+}
+
+// verdictOf returns the verdict for the current notices.
+func verdictOf(notices []Notice) Verdict {
+	worst := Verdict{Level: Protected}
+	for _, n := range notices {
+		if n.Level.rank() < worst.Level.rank() {
+			worst = Verdict{n.Level, n.What}
+		}
+	}
+	return worst
+}

@@ -1,0 +1,247 @@
+package telemetry
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// A notice that is reworded must not lose its level.
+func TestEachKindHasANotice(t *testing.T) {
+	t.Parallel()
+	var source strings.Builder
+	for _, folder := range []string{"cmd", "internal/counts", "proxy"} {
+		err := filepath.WalkDir("../../../../"+folder, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") || filepath.Base(path) == "kinds.go" {
+				return err
+			}
+			text, err := os.ReadFile(path)
+			source.Write(text)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, k := range noticeKinds {
+		if !strings.Contains(source.String(), `"`+k.begins) {
+			t.Errorf("no notice begins with %q: correct kinds.go", k.begins)
+		}
+		if _, first := kindOf(k.begins); first != i {
+			t.Errorf("%q is hidden by %q", k.begins, noticeKinds[first].begins)
+		}
+	}
+}
+
+func byField(name string) keyed.Rule {
+	return keyed.Rule{Topics: topic, By: records.ByParts, Parts: "json:" + name}
+}
+
+func newPageWith(t *testing.T, rule keyed.Rule) *rig {
+	return newPage(t, func(c *proxy.Config) {
+		c.Keys = keyed.Config{Rules: []keyed.Rule{rule}, Window: time.Hour, Bytes: 1 << 20}
+	})
+}
+
+// payments returns a payment for each of 20 orders.
+func payments(firstID, minute int) *raw.Batch {
+	b := batch(-1, 0, "")
+	b.Values = nil
+	for n := range 20 {
+		b.Values = append(b.Values, fmt.Appendf(nil, `{"id":"secret-%d","order":%d,"created_at":"2026-01-31T12:%02d:00Z"}`, firstID+n, n, minute))
+	}
+	return b
+}
+
+// await waits until the page has a verdict, and one notice with these texts. Without texts, it must have none.
+func (r *rig) await(verdict Level, texts ...string) (s State) {
+	r.t.Helper()
+	defer func() {
+		if r.t.Failed() {
+			r.t.Logf("the page has %+v and %+v", s.Verdict, s.Notices)
+		}
+	}()
+	r.eventually(fmt.Sprint("the page says ", verdict, texts), func() bool {
+		s = r.state("")
+		lacks := func(text string) bool { return !strings.Contains(fmt.Sprint(s.Notices), text) }
+		return s.Verdict.Level == verdict && len(s.Notices) == min(1, len(texts)) && !slices.ContainsFunc(texts, lacks)
+	})
+	return s
+}
+
+// twice sends two batches as one client.
+func (r *rig) twice(first, second *raw.Batch) {
+	c := r.dial("shop")
+	r.produce(c, first)
+	r.produce(c, second)
+}
+
+func TestAWrongRuleDiffersFromRepeatsWithANewTime(t *testing.T) {
+	t.Parallel()
+	right := newPageWith(t, byField("id"))
+	right.twice(payments(0, 0), payments(0, 1))
+	if s := right.await(Protected, "differ only in json:created_at"); s.Producers[0].Notice != "" {
+		t.Errorf("the promise is weakened: %+v", s.Producers)
+	}
+
+	wrong := newPageWith(t, byField("order"))
+	wrong.twice(payments(0, 0), payments(50, 1))
+	s := wrong.await(MayBeLost, "skipped 20 of its 40", "the stored ones in json:id", "add dead-letter=TOPIC", "shop")
+	if _, text := wrong.get("/api/state"); strings.Contains(text, "secret") || len(s.Notices[0].Also) != 2 {
+		t.Errorf("the page has %s", text)
+	}
+	wrong.server.AcceptConflicts([]string{"orders json:order"})
+	wrong.await(Protected, "as conflict=drop in the rule says")
+}
+
+func TestACorrectedRuleEndsItsNotice(t *testing.T) {
+	t.Parallel()
+	keeping := func(field string) keyed.Rule { return byField(field + records.DeadLetter + "left-out") }
+	r := newPageWith(t, keeping("order"))
+	if err := r.broker.CreateTopic("left-out", 1, nil); err != nil {
+		t.Fatal(err)
+	}
+	r.twice(payments(0, 0), payments(50, 0))
+	s := r.await(MayBeLost, "they are kept in left-out")
+	if strings.Contains(s.Notices[0].Remedy, "add dead-letter") || !strings.HasSuffix(s.Rules[0].DeadLetters.Restore[0], "--by REAL-ID") {
+		t.Errorf("the page has %+v and %+v", s.Notices, s.Rules[0].DeadLetters)
+	}
+	r.proxy.SetKeyRules([]keyed.Rule{keeping("id")})
+	s = r.await(Protected)
+	want := []string{"oncegate restore --brokers " + r.broker.ListenAddrs()[0] + " --dead-letter left-out --topic orders --by json:id"}
+	if l := s.Rules[0].DeadLetters; len(s.PastNotices) != 1 || s.PastNotices[0].Level != MayBeLost || l.Written != 20 || !slices.Equal(l.Restore, want) {
+		t.Errorf("the page has %+v and %+v", s.PastNotices, l)
+	}
+	r.proxy.SetKeyRules([]keyed.Rule{keeping("order")})
+	r.twice(payments(0, 0), payments(50, 0))
+	r.await(MayBeLost, "they are kept in left-out")
+}
+
+func TestAdviceToEnforceEndsWithTheChange(t *testing.T) {
+	t.Parallel()
+	rule := byField("id")
+	rule.Observe = true
+	r := newPageWith(t, rule)
+	r.twice(payments(0, 0), payments(0, 0))
+	r.await(NotProtected, "change observe to enforce")
+	r.proxy.SetKeyRules([]keyed.Rule{byField("id")})
+	if s := r.await(Protected); s.Producers[0].Notice != "" {
+		t.Errorf("the promise is still weakened: %+v", s.Producers)
+	}
+}
+
+func TestMissingIDsAreOneNotice(t *testing.T) {
+	t.Parallel()
+	r := newPageWith(t, byField("ID"))
+	r.twice(batch(-1, 0, "{}"), payments(0, 0))
+	r.await(NotProtected, "most messages of a rule have no id", "not applied to messages that have no id")
+}
+
+func TestAClientThatComesBackProtectedEndsItsNotice(t *testing.T) {
+	t.Parallel()
+	r := newPage(t)
+	c, unheard := r.dial("clicks"), raw.Request(batch(-1, 0, "a"))
+	unheard.Acks = 0
+	if _, err := c.Send(unheard); err != nil {
+		t.Fatal(err)
+	}
+	r.await(NotProtected, "acks=0")
+	c.Close()
+	r.await(NotProtected, "acks=0")
+	c = r.dial("clicks")
+	r.eventually("the notice is past", func() bool {
+		r.produce(c, batch(-1, 0, "b"))
+		return len(r.state("").PastNotices) == 1
+	})
+	r.await(Protected)
+}
+
+func TestWritesFailWhileKafkaIsAway(t *testing.T) {
+	t.Parallel()
+	r := newPage(t, func(c *proxy.Config) { // an idle Oncegate would not ask Kafka for a long time
+		up := upstream.Config{Brokers: c.Bootstrap, DialTimeout: wait.Limit, RefreshInterval: time.Hour, Log: c.Log}
+		c.Cluster = upstream.NewCluster(up, c.Dialer)
+	})
+	r.await(Protected)
+	r.broker.Close()
+	if s := r.await(WritesFail, "no broker answers"); s.NotReady != "" {
+		t.Errorf("/readyz fails at once: %s", s.NotReady)
+	}
+}
+
+func TestWritesFailWhileABrokerHangs(t *testing.T) {
+	t.Parallel()
+	r := newPage(t, func(c *proxy.Config) { c.GiveUp = time.Hour })
+	release := r.hold()
+	r.send(r.dial("mail"), batch(-1, 0, "a"))
+	r.await(WritesFail, "Kafka has answered none")
+	release()
+	r.await(Protected)
+}
+
+func TestOneRowForEachProducerAndTopic(t *testing.T) {
+	t.Parallel()
+	r := newPage(t)
+	for range 2 { // each start has another producer id
+		c := r.dial("ledger")
+		pid := r.producerID(c)
+		for partition := range int32(4) {
+			b := batch(pid, 0, "a")
+			b.Partition = partition
+			r.produce(c, b)
+		}
+	}
+	r.produce(r.dial("mail"), batch(-1, 0, "a"))
+	s := r.state("sort=client&limit=1")
+	w := s.Writers
+	if s.Known != 9 || w.Clients != 2 || w.Matching != 2 || len(w.Rows) != 1 || w.Rows[0].PartitionCount != 4 || len(w.Rows[0].Partitions) != 4 {
+		t.Errorf("%d producers, and %+v", s.Known, w)
+	}
+}
+
+// Oncegate takes joined batches apart again by an error that no client gets.
+func TestErrorsInsideOncegateAreNoFailures(t *testing.T) {
+	t.Parallel()
+	r := newPageWith(t, byField("id"))
+	c, release := r.dial("shop"), r.hold()
+	const requests = 4
+	for n := range requests {
+		b := batch(-1, 0, fmt.Sprintf(`{"other":%d}`, n))
+		b.Partition = int32(n)
+		r.send(c, b)
+	}
+	release()
+	r.eventually("all are stored", func() bool {
+		rule := r.state("").Rules[0]
+		return rule.Stored+rule.NoID == requests
+	})
+	if row := r.state("").Writers.Rows[0]; row.Errors != (Errors{}) {
+		t.Errorf("the row is %+v", row)
+	}
+}
+
+// Partitions that were last written before a change of the rule don't decide a row's promise.
+func TestARowHasItsNewestPromise(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	all := []proxy.ProducerState{
+		{Topic: topic, Partition: 0, Used: now.Add(-time.Minute), Promise: proxy.Nothing},
+		{Topic: topic, Partition: 1, Used: now.Add(-time.Second), Promise: proxy.RetryOnce},
+		{Topic: topic, Partition: 2, Used: now, Promise: proxy.StoredOnce},
+	}
+	if groups := groupByTopic(new(scene), all); len(groups) != 1 || groups[0].Promise != proxy.RetryOnce {
+		t.Errorf("the rows are %+v", groups[0])
+	}
+}

@@ -1,0 +1,76 @@
+package telemetry
+
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// scene is what is known of the proxy at one moment. The notices and the verdict follow from it.
+type scene struct {
+	now      time.Time
+	keys     keyed.Stats
+	rules    []proxy.RuleState
+	failures map[counts.Target]counts.Failure
+
+	producers []proxy.ProducerState // must not be changed
+	more      bool                  // there are further producers
+	listedAt  time.Time             // when the producers were read
+
+	failingTopics map[string]bool
+	unprotected   map[string]bool // by client id: its newest writes are forwarded without protection
+}
+
+// look reads the scene.
+func (s *status) look() *scene {
+	v := &scene{keys: s.proxy.KeyStats(), rules: s.proxy.RuleStates(), failures: counts.Of(s.proxy.Stats()).Failures.All()}
+	v.producers, v.more, v.listedAt = s.allProducers()
+	v.now = time.Now()
+	v.index()
+	return v
+}
+
+func (v *scene) index() {
+	v.failingTopics, v.unprotected = make(map[string]bool), make(map[string]bool)
+	for to, f := range v.failures {
+		if !f.Since.IsZero() {
+			v.failingTopics[to.Topic] = true
+		}
+	}
+	lastProtected := make(map[string]time.Time)
+	for i := range v.producers {
+		if p := &v.producers[i]; p.Promise != proxy.Nothing && p.Used.After(lastProtected[p.ClientID]) {
+			lastProtected[p.ClientID] = p.Used
+		}
+	}
+	for i := range v.producers {
+		// Only the row of a connection that is still open has no time.
+		if p := &v.producers[i]; p.Promise == proxy.Nothing && (p.Used.IsZero() || !p.Used.Before(lastProtected[p.ClientID])) {
+			v.unprotected[p.ClientID] = true
+		}
+	}
+}
+
+// ruleOf returns the rule of a topic, or nil. A notice about a whole rule has the rule's topics instead.
+func (v *scene) ruleOf(topic string) *proxy.RuleState {
+	for i := range v.rules {
+		if topics := match.Topics(v.rules[i].Rule.Topics); topic != "" && (topics.Has(topic) || topics.InNotice() == topic) {
+			return &v.rules[i]
+		}
+	}
+	return nil
+}
+
+// enforces reports whether a topic has an enforced rule.
+func (v *scene) enforces(topic string) bool {
+	rule := v.ruleOf(topic)
+	return rule != nil && rule.Rule.Enforced()
+}
+
+// failureOf returns the errors that a producer has got.
+func (v *scene) failureOf(p *proxy.ProducerState) counts.Failure {
+	return v.failures[counts.Target{Client: p.ClientID, Host: p.Host, Topic: p.Topic, Partition: p.Partition}]
+}

@@ -1,0 +1,152 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
+	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// unmatchedWatch warns of the names and patterns in rules that match no topic.
+type unmatchedWatch struct {
+	proxy   *proxy.Proxy
+	cluster *upstream.Cluster
+	dialer  *upstream.Dialer
+	page    *telemetry.Warnings
+	log     *zap.Logger
+
+	matched map[string]bool // the names and patterns that have been seen to match
+	warned  []string
+}
+
+const (
+	// Kafka is asked more and more rarely, since a list of all topics can be large.
+	maxUnmatchedInterval = time.Hour
+	maxUnmatchedWarnings = 20
+)
+
+// run watches until ctx ends.
+func (w *unmatchedWatch) run(ctx context.Context) {
+	select {
+	case <-w.cluster.Ready():
+	case <-ctx.Done():
+		return
+	}
+	w.matched = make(map[string]bool)
+	var asked []string // what was unmatched when Kafka was last asked
+	var next time.Time
+	interval := recheckInterval
+	for {
+		names := w.unmatched()
+		if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(asked, name) }) {
+			next, interval = time.Time{}, recheckInterval
+		}
+		if len(names) > 0 && !w.cluster.Guarded() && time.Now().After(next) {
+			asked = names
+			names = w.ask(ctx, slices.Clone(names))
+			next, interval = time.Now().Add(interval), min(2*interval, maxUnmatchedInterval)
+		}
+		w.warned = slices.DeleteFunc(w.warned, func(name string) bool {
+			return !slices.Contains(names, name) && w.page.End(causeOfUnmatched(name))
+		})
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// unmatched returns the names and patterns of the current rules that are not known to match a topic. It does not
+// ask Kafka.
+func (w *unmatchedWatch) unmatched() (all []string) {
+	for _, r := range w.proxy.RuleStates() {
+		names := match.Topics(r.Rule.Topics).Named()
+		hasMessages := r.Stored+r.LeftOut+r.Repeated+r.NoID+r.Rejected > 0
+		for _, name := range names {
+			if _, isWritten := w.cluster.Leader(name, 0); isWritten || hasMessages && len(names) == 1 {
+				w.matched[name] = true
+			}
+			if !w.matched[name] {
+				all = append(all, name)
+			}
+		}
+	}
+	return all
+}
+
+// ask compares names with Kafka's topics, warns of those that match none, and returns them. If Kafka does not
+// answer, it returns all: other code reports that.
+func (w *unmatchedWatch) ask(ctx context.Context, names []string) []string {
+	var existing []string
+	matches := func(name string) bool {
+		w.matched[name] = slices.ContainsFunc(existing, match.Topics(name).Has)
+		return w.matched[name]
+	}
+	plain := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.Contains(name, "*") })
+	if len(plain) > 0 { // this usually spares the list of all topics
+		existing, _ = w.topics(ctx, plain)
+		names = slices.DeleteFunc(names, matches)
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	existing, err := w.topics(ctx, nil)
+	if err != nil {
+		return names
+	}
+	names = slices.DeleteFunc(names, matches)
+	for _, name := range names[:min(len(names), maxUnmatchedWarnings)] {
+		warn(w.page, w.log, causeOfUnmatched(name), telemetry.Warning{
+			What:   "a rule names a topic that Oncegate does not see, so it protects nothing there",
+			Remedy: match.Topics(name).AdviceIfUnmatched(existing),
+			Detail: name,
+		})
+		if !slices.Contains(w.warned, name) {
+			w.warned = append(w.warned, name)
+		}
+	}
+	return names
+}
+
+func causeOfUnmatched(name string) string { return "no topic for " + name }
+
+// topics returns those of the named topics that exist, or all topics if names is nil.
+func (w *unmatchedWatch) topics(ctx context.Context, names []string) (existing []string, err error) {
+	const version = 4 // the first that can ask without creating a topic
+	req := upstream.AboutTopics(version, names)
+	req.AllowAutoTopicCreation = false
+	resp, err := w.askAnyBroker(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.(*kmsg.MetadataResponse).Topics {
+		if t.ErrorCode == 0 && t.Topic != nil {
+			existing = append(existing, *t.Topic)
+		}
+	}
+	return existing, nil
+}
+
+func (w *unmatchedWatch) askAnyBroker(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	brokers := w.cluster.Brokers()
+	if len(brokers) == 0 {
+		return nil, errors.New("no broker is known")
+	}
+	conn, err := w.dialer.Dial(ctx, brokers[rand.N(len(brokers))].Addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return w.dialer.Ask(ctx, conn, req)
+}
