@@ -237,14 +237,16 @@ function showVerdict(state) {
   get('verdict').className = isIdle ? 'idle' : level;
   put(get('verdict-title'), words);
   put(get('verdict-detail'), isIdle ? `Oncegate is ready. Set a producer’s bootstrap server to ${state.bootstrap}.`
-    : level === 'protected' ? 'Oncegate sees nothing wrong. Each producer’s row says what it is promised.' : '');
+    : level !== 'protected' ? ''
+    : past.some(n => n.level === 'may_be_lost') ? 'Oncegate sees nothing wrong now. But messages may have been lost earlier: see the past notices.'
+    : 'Oncegate sees nothing wrong. Each producer’s row says what it is promised.');
   const ranked = state.notices.toSorted((a, b) => rank(a) - rank(b)), infos = ranked.filter(n => n.level === 'info');
   list(get('notices'), 'notice', ranked.filter(n => n.level !== 'info'), fillNotice(now, level));
   list(get('infos'), 'notice', infos, fillNotice(now));
   get('remarks').hidden = infos.length === 0;
   list(get('past-notices'), 'notice', past.toSorted((a, b) => rank(a) - rank(b)), fillNotice(now));
   get('past').hidden = past.length === 0;
-  put(get('past-title'), `${plural(past.length, 'past notice', 'past notices')}${past.some(n => n.level === 'may_be_lost') ? ': messages may have been lost earlier' : ''}`);
+  put(get('past-title'), plural(past.length, 'past notice', 'past notices'));
 }
 
 function fillBroker(row, b) {
