@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -50,7 +51,11 @@ func (w *watched) state() (state telemetry.State) {
 	return state
 }
 
-func (w *watched) notices() string { return fmt.Sprint(w.state().Notices) }
+// notices returns the page's notices, without the one that Kafka is away.
+func (w *watched) notices() string {
+	isAboutKafka := func(n telemetry.Notice) bool { return strings.HasPrefix(n.What, "no broker answers") }
+	return fmt.Sprint(slices.DeleteFunc(w.state().Notices, isAboutKafka))
+}
 
 // hangUp sends SIGHUP, and waits until the files are read.
 func (w *watched) hangUp() {
