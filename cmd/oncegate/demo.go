@@ -129,6 +129,15 @@ func printResult(w io.Writer, r *demo.Result) {
 Without Oncegate, the producer sends the batch again and Kafka stores it again.
 Oncegate sends it again with the same sequence number, so Kafka stores it once.
 
+Then the broker refuses some batches, as in a leader election. The producer has
+idempotence off, and its next batches are already on their way.
+
+`)
+	row("", "without Oncegate", "with Oncegate")
+	fmt.Fprintln(w)
+	row("batches refused", r.Elections.Refused, r.ElectionsStamped.Refused)
+	row("payments out of order", r.Elections.OutOfOrder, r.ElectionsStamped.OutOfOrder)
+	fmt.Fprint(w, `
 Then the producer is killed. It starts again, and sends its last payments once
 more, to another partition. Oncegate restarts, too. Each payment has an id in
 its JSON, and Oncegate has a rule for it: payments-* json:id enforce

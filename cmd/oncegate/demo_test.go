@@ -31,11 +31,13 @@ func TestDemoJSON(t *testing.T) {
 		t.Fatalf("%v in the last line of\n%s", err, &stdout)
 	}
 	for scenario, names := range map[string]string{
-		"without":          "acked acks_lost stored duplicates lost",
-		"stamped":          "acked acks_lost stored duplicates lost rescued_by_oncegate left_out_by_oncegate",
-		"with":             "acked acks_lost stored duplicates lost rescued_by_oncegate answered_by_oncegate",
-		"killed":           "acked acks_lost stored duplicates lost sent_again",
-		"killed_with_keys": "acked acks_lost stored duplicates lost sent_again",
+		"without":           "acked acks_lost stored duplicates lost",
+		"stamped":           "acked acks_lost stored duplicates lost rescued_by_oncegate left_out_by_oncegate",
+		"with":              "acked acks_lost stored duplicates lost rescued_by_oncegate answered_by_oncegate",
+		"elections":         "refused out_of_order",
+		"elections_stamped": "refused out_of_order",
+		"killed":            "acked acks_lost stored duplicates lost sent_again",
+		"killed_with_keys":  "acked acks_lost stored duplicates lost sent_again",
 	} {
 		for name := range strings.FieldsSeq(names) {
 			if _, ok := r[scenario][name]; !ok {
@@ -46,6 +48,9 @@ func TestDemoJSON(t *testing.T) {
 	if r["without"]["duplicates"] == 0 || r["with"]["duplicates"] != 0 || r["with"]["lost"] != 0 || r["stamped"]["duplicates"] != 0 || r["stamped"]["lost"] != 0 ||
 		r["killed"]["duplicates"] == 0 || r["killed_with_keys"]["duplicates"] != 0 || r["killed_with_keys"]["lost"] != 0 {
 		t.Errorf("the demo shows the wrong thing:\n%s", &stdout)
+	}
+	if r["elections"]["out_of_order"] == 0 || r["elections_stamped"]["refused"] == 0 || r["elections_stamped"]["out_of_order"] != 0 {
+		t.Errorf("the demo shows the wrong order:\n%s", &stdout)
 	}
 	if got := strings.Count(stderr.String(), "\n"); got != 5 {
 		t.Errorf("progress is\n%s", &stderr)

@@ -38,6 +38,9 @@ type Result struct {
 		RescuedByOncegate int `json:"rescued_by_oncegate"`  // as above
 		LeftOutByOncegate int `json:"left_out_by_oncegate"` // records of retries
 	} `json:"stamped"`
+	// The broker refuses some batches of a producer that has several in flight.
+	Elections        Order `json:"elections"`         // without Oncegate
+	ElectionsStamped Order `json:"elections_stamped"` // with Oncegate
 	// The producer is killed and sends its last payments again.
 	Killed         Killed `json:"killed"`           // without Oncegate
 	KilledWithKeys Killed `json:"killed_with_keys"` // through an Oncegate that has a rule for their ids
@@ -66,7 +69,7 @@ const (
 func Start(stay bool) (*Demo, error) {
 	broker, err := kfake.NewCluster(
 		kfake.NumBrokers(1),
-		kfake.SeedTopics(1, directTopic, gateTopic, stampTopic),
+		kfake.SeedTopics(1, directTopic, gateTopic, stampTopic, disorderedTopic, orderedTopic),
 		kfake.SeedTopics(2, killedTopic, keyedTopic),
 		kfake.SeedTopics(3, liveTopics...),
 		kfake.AllowAutoTopicCreation(),
@@ -119,9 +122,9 @@ func (d *Demo) Network() string { return d.network.Addr() }
 // acknowledgements.
 type Progress func(scenario string, acked, total, lost int)
 
-// Run sends payments five times: to the broker with idempotence off, through Oncegate with it on,
-// and through Oncegate with it off. In the last two runs the producer is killed: once without
-// Oncegate, and once with an Oncegate that has a rule for the payments' ids.
+// Run sends payments to the broker with idempotence off, through Oncegate with it on, and through Oncegate with it off.
+// Then the broker refuses some batches, and then the producer is killed. Each of these runs without Oncegate, and with
+// it. For the killed producer, Oncegate has a rule for the payments' ids.
 func (d *Demo) Run(ctx context.Context, progress Progress) (r Result, err error) {
 	r.Without, err = d.scenario(ctx, "without Oncegate, idempotence off", d.network.Addr(), directTopic, false, progress)
 	if err != nil {
@@ -140,6 +143,12 @@ func (d *Demo) Run(ctx context.Context, progress Progress) (r Result, err error)
 	r.Stamped.RescuedByOncegate = int(stats.Resent.Load() - resent)
 	r.Stamped.LeftOutByOncegate = int(stats.RecordsLeftOut.Load())
 	if err != nil {
+		return r, err
+	}
+	if r.Elections, err = d.ordered(ctx, d.Broker(), disorderedTopic); err != nil {
+		return r, err
+	}
+	if r.ElectionsStamped, err = d.orderedWithOncegate(ctx); err != nil {
 		return r, err
 	}
 	direct := func() (string, error) { return d.network.Addr(), nil }
