@@ -20,6 +20,7 @@ var releases = []string{
 	"e92a58f",
 	firstWithKeys,
 	"965a731",
+	"5c7dbd42",
 }
 
 // firstWithKeys is the first release that has rules, a shared store and accounts. Its rules have no options.

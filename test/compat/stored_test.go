@@ -45,28 +45,49 @@ func TestStored(t *testing.T) {
 				if _, err := os.Stat(path); err != nil && *write == revision {
 					st.record(t, original(t, revision), path)
 				}
-				s := st.replay(t, path, true)
-				for name, want := range st.gauges {
-					if got := s.Metric(t, name); got != want {
-						t.Errorf("%s is %d, want %d", name, got, want)
-					}
-				}
-				for _, r := range st.retries {
-					if !s.recognises(t, r) {
-						t.Errorf("not recognised: %+v", r)
-					}
-				}
-				st.check(t, s)
-				if len(st.retries) == 0 {
-					return
-				}
-				control := st.replay(t, path, false)
-				for _, r := range st.retries {
-					if control.recognises(t, r) {
-						t.Errorf("control: recognised without what the release has stored: %+v", r)
-					}
-				}
+				st.verify(t, current(t), path)
 			})
+		}
+	}
+}
+
+// The newest release reads what this tree has stored.
+func TestTheWayBack(t *testing.T) {
+	newest := releases[len(releases)-1]
+	for _, st := range stories {
+		if !slices.Contains(st.releases, newest) {
+			continue
+		}
+		t.Run(st.name, func(t *testing.T) {
+			t.Parallel()
+			path := filepath.Join(t.TempDir(), "stored.zip")
+			st.record(t, current(t), path)
+			st.verify(t, released(t, newest), path)
+		})
+	}
+}
+
+// verify checks that an Oncegate knows all that is in a fixture.
+func (st *story) verify(t *testing.T, reader tree, path string) {
+	s := st.replay(t, reader, path, true)
+	for name, want := range st.gauges {
+		if got := s.Metric(t, name); got != want {
+			t.Errorf("%s is %d, want %d", name, got, want)
+		}
+	}
+	for _, r := range st.retries {
+		if !s.recognises(t, r) {
+			t.Errorf("not recognised: %+v", r)
+		}
+	}
+	st.check(t, s)
+	if len(st.retries) == 0 {
+		return
+	}
+	control := st.replay(t, reader, path, false)
+	for _, r := range st.retries {
+		if control.recognises(t, r) {
+			t.Errorf("control: recognised without what was stored: %+v", r)
 		}
 	}
 }
@@ -137,9 +158,9 @@ func (st *story) record(t *testing.T, release tree, path string) {
 	must(t, os.WriteFile(path, packed.Bytes(), 0o644))
 }
 
-// replay starts this tree's Oncegate with a fixture. Unless whole is set, it gets only the records
+// replay starts an Oncegate with a fixture. Unless whole is set, it gets only the records
 // in the topics: no STATE_DIR, no values in the store, and no marks.
-func (st *story) replay(t *testing.T, path string, whole bool) *stage {
+func (st *story) replay(t *testing.T, reader tree, path string, whole bool) *stage {
 	s, env := st.prepare(t)
 	packed := read(t, path)
 	var err error
@@ -164,7 +185,7 @@ func (st *story) replay(t *testing.T, path string, whole bool) *stage {
 			must(t, s.store.Set(t.Context(), string(unhex(t, name)), unhex(t, value), 0).Err())
 		}
 	}
-	s.Gate = s.kafka.gate(t, current(t), env...)
+	s.Gate = s.kafka.gate(t, reader, env...)
 	return s
 }
 

@@ -59,6 +59,7 @@ var noticeKinds = []noticeKind{
 	{leaderLostText, WritesFail, ofKafka, nil},
 	{stalledText, WritesFail, ofKafka, nil},
 	{rebuildingText, WritesFail, "", nil},
+	{"messages with acks=0 were not stored", MayBeLost, "", nil},
 
 	{storeRefusesText, WritesFail, ofStore, nil},
 	{storeForwardsText, NotProtected, ofStore, nil},
