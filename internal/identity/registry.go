@@ -94,6 +94,7 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 		return nil, errors.New("the Schema Registry has no URL")
 	}
 	timeout := cmp.Or(cfg.Timeout, 5*time.Second)
+	cfg.TLS = certificateOnlyFor(cfg.URLs, cfg.TLS)
 	r := &Registry{
 		transport: newTransport(cfg.TLS, timeout),
 		timeout:   timeout,

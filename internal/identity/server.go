@@ -11,8 +11,11 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/origin"
 )
 
 // server is one server of a registry.
@@ -30,7 +33,7 @@ func newServer(text string, transport http.RoundTripper, authorize func(*http.Re
 	if u, err := url.Parse(text); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("write the Schema Registry's URL like https://registry.example:8081") // it may hold a password
 	}
-	s := &server{url: strings.TrimRight(text, "/"), client: &http.Client{Transport: transport}, authorize: authorize}
+	s := &server{url: strings.TrimRight(text, "/"), client: &http.Client{Transport: transport, CheckRedirect: origin.LeaveLogin}, authorize: authorize}
 	if m := apicurioURL.FindStringSubmatch(s.url); m != nil {
 		s.apicurio = m[1]
 	}
@@ -62,6 +65,9 @@ func (s *server) get(ctx context.Context, address, accept string) ([]byte, error
 		return nil, fmt.Errorf("%s: %w", req.URL.Redacted(), err)
 	case resp.StatusCode >= 300:
 		r := &refusal{url: req.URL.Redacted(), status: resp.StatusCode}
+		if last := resp.Request; last != nil && !origin.Same(last.URL, req.URL) {
+			r.url += " redirects to " + origin.Of(last.URL) + ", which gets no login, and"
+		}
 		_ = json.Unmarshal(body, r) // it may be a web page
 		return nil, r
 	case len(body) > maxSchemaBytes:
@@ -149,4 +155,25 @@ func newTransport(config func(host string) (*tls.Config, error), timeout time.Du
 		}
 	}
 	return t
+}
+
+// certificateOnlyFor returns a TLS configuration that shows the client certificate only to the hosts
+// of urls. A redirect may lead to others.
+func certificateOnlyFor(urls []string, config func(host string) (*tls.Config, error)) func(string) (*tls.Config, error) {
+	if config == nil {
+		return nil
+	}
+	return func(host string) (*tls.Config, error) {
+		cfg, err := config(host)
+		isNamed := slices.ContainsFunc(urls, func(text string) bool {
+			u, err := url.Parse(text)
+			return err == nil && strings.EqualFold(u.Hostname(), host)
+		})
+		if isNamed || cfg == nil {
+			return cfg, err
+		}
+		cfg = cfg.Clone()
+		cfg.Certificates, cfg.GetClientCertificate = nil, nil
+		return cfg, err
+	}
 }

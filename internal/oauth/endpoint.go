@@ -15,6 +15,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/origin"
 	"github.com/oncegate/oncegate/internal/secrets"
 )
 
@@ -42,7 +43,8 @@ func (e *Endpoint) Token(ctx context.Context) (_ string, expires time.Time, _ er
 	if e.Audience != "" {
 		cfg.EndpointParams = url.Values{"audience": {e.Audience}}
 	}
-	token, err := cfg.Token(context.WithValue(ctx, oauth2.HTTPClient, &http.Client{Transport: wholeSeconds{transport}}))
+	client := &http.Client{Transport: wholeSeconds{transport}, CheckRedirect: origin.Stay}
+	token, err := cfg.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
 	if err != nil {
 		remark := secrets.Remark("the client secret", secret)
 		if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {

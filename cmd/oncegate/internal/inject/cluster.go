@@ -15,6 +15,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/origin"
 )
 
 // cluster talks to the API server with the pod's service account. It needs only four
@@ -51,7 +53,11 @@ func newCluster(folder string, getenv func(string) string) (*cluster, error) {
 		base:      "https://" + net.JoinHostPort(host, port),
 		account:   folder,
 		namespace: strings.TrimSpace(string(namespace)),
-		http:      &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}}},
+		http: &http.Client{
+			Timeout:       10 * time.Second,
+			Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}},
+			CheckRedirect: origin.Stay,
+		},
 	}, nil
 }
 
