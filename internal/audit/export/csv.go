@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 func columns(withContent bool) string {
@@ -43,9 +44,12 @@ func plain(text *string) string {
 
 var (
 	// A spreadsheet runs a formula, and rewrites a value: 007 becomes 7, and 1-2 becomes a date.
-	formula  = regexp.MustCompile(`^[\s\pZ'=+\-@＝＋－＠]`)
-	value    = regexp.MustCompile(`(?i)^([\d\s.,:/%()+\-\p{Sc}]+(e[+-]?\d+|[ap]m)?|true|false|[\d\s./-]*(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[\d\s.,/-]*)$`)
-	harmless = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`) // a number that is shown as it is
+	formula = regexp.MustCompile(`^[\s\pZ'=+\-@＝＋－＠]`)
+	value   = regexp.MustCompile(`(?i)^([\d\s.,:/%()+\-\p{Sc}]+(e[+-]?\d+|[ap]m)?|true|false|[\d\s./-]*(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[\d\s.,/-]*)$`)
+	// A spreadsheet that splits at another character than the comma ignores the quotes, since they
+	// don't begin its cell. A new cell then begins after each such character, and after each line.
+	innerFormula = regexp.MustCompile(`[;\t\r\n|]["\s\pZ]*['=+\-@＝＋－＠]`)
+	harmless     = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`) // a number that is shown as it is
 )
 
 // cell returns a user's text as a cell that stays text in a spreadsheet. It always adds quotes,
@@ -54,7 +58,10 @@ func cell(text *string) string {
 	if text == nil {
 		return ""
 	}
-	s := *text
+	s := innerFormula.ReplaceAllStringFunc(*text, func(found string) string {
+		_, size := utf8.DecodeLastRuneInString(found)
+		return found[:len(found)-size] + "'" + found[len(found)-size:]
+	})
 	if formula.MatchString(s) || value.MatchString(s) && !harmless.MatchString(s) {
 		s = "'" + s
 	}

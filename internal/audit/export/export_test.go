@@ -55,8 +55,9 @@ func TestContentIsWrittenOnlyOnRequest(t *testing.T) {
 // A spreadsheet must neither run a cell nor rewrite it.
 func TestCellsStayText(t *testing.T) {
 	for _, c := range [][2]string{
-		{"=1+1", "'=1+1"}, {"+49 30", "'+49 30"}, {"-2", "'-2"}, {"@SUM(A1)", "'@SUM(A1)"}, {"\t=1", "'\t=1"}, {"'a", "''a"},
+		{"=1+1", "'=1+1"}, {"+49 30", "'+49 30"}, {"-2", "'-2"}, {"@SUM(A1)", "'@SUM(A1)"}, {"\t=1", "'\t'=1"}, {"'a", "''a"},
 		{"007", "'007"}, {"1234567890123456789", "'1234567890123456789"}, {"1-2", "'1-2"}, {"12E3", "'12E3"}, {"MAR1", "'MAR1"}, {"true", "'true"},
+		{"a;=1+1;b", "a;'=1+1;b"}, {"a\t@b", "a\t'@b"}, {"a\n-1", "a\n'-1"}, {`a;" =1`, `a;" '=1`}, {"a;'b", "a;''b"},
 		{"42", "42"}, {"5f0e-77", "5f0e-77"}, {"a,\"b\"\n;ü", "a,\"b\"\n;ü"},
 		{"\x1b[2J", "base64:G1sySg=="}, {"\xff", "base64:/w=="}, {"base64:", "base64:YmFzZTY0Og=="},
 	} {
