@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -28,6 +29,17 @@ func TestEnv(t *testing.T) {
 	} {
 		if !slices.Contains(lines, want) {
 			t.Errorf("no line %s in %q", want, lines)
+		}
+	}
+}
+
+func TestSecretInAUsersNameIsNotPrinted(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"UPSTREAM_SASL_USER", "UPSTREAM_SASL_CLIENT_ID", "IDEMPOTENCY_STORE_USER", "SCHEMA_REGISTRY_USER"} {
+		environ := []string{"UPSTREAM_BROKERS=kafka:9092", "SCHEMA_REGISTRY_URL=https://registry", name + "=key:hunter2"}
+		c, warnings, err := Load(environ)
+		if all := fmt.Sprint(c.Values(environ), c.Env(environ), warnings, err); strings.Contains(all, "hunter2") {
+			t.Errorf("the secret in %s is printed", name)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
-	"strings"
 
 	"github.com/oncegate/oncegate/internal/input"
 )
@@ -18,8 +17,7 @@ var notLiteral = regexp.MustCompile(`^(["'“‘]|(~|\$HOME|\$\{HOME\})(/|$|\s)|
 
 // isFreeText reports whether any text is a possible value of the setting.
 func (s *setting) isFreeText() bool {
-	return s.field.Tag.Get("is") == "directory" || s.field.Type == reflect.TypeFor[Pairs]() ||
-		strings.HasSuffix(s.name, "_USER") || strings.HasSuffix(s.name, "_CLIENT_ID")
+	return s.field.Tag.Get("is") == "directory" || s.field.Type == reflect.TypeFor[Pairs]() || s.isLoginName()
 }
 
 // literalDoubt returns why a value of free text may not be meant as given, or "".

@@ -129,6 +129,9 @@ func (s *setting) mayBeSecret(value string) bool {
 	case reflect.TypeFor[URLs]():
 		return strings.ContainsAny(value, "@?#")
 	}
+	if s.isLoginName() && strings.Contains(value, ":") { // services hand out an API key as key:secret
+		return true
+	}
 	if loginLine.MatchString(value) || passwordInside.MatchString(value) {
 		return true
 	}
@@ -154,6 +157,11 @@ func (s *setting) fault(value string, cause error) string {
 		text += "; " + string(doubt)
 	}
 	return text
+}
+
+// isLoginName reports whether the setting is the name that goes with a password.
+func (s *setting) isLoginName() bool {
+	return strings.HasSuffix(s.name, "_USER") || strings.HasSuffix(s.name, "_CLIENT_ID")
 }
 
 // isPath reports whether the setting names a file or a folder.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io/fs"
 	"regexp"
+	"strings"
+	"unicode"
 	"unicode/utf16"
 )
 
@@ -88,4 +90,18 @@ func utf16Order(raw []byte) binary.ByteOrder {
 		return binary.LittleEndian
 	}
 	return nil
+}
+
+// Excerpt returns another program's text for a message: as one line of printable characters, cut
+// after limit bytes.
+func Excerpt(text string, limit int) string {
+	if len(text) > limit {
+		text = strings.ToValidUTF8(text[:limit], "") + "…"
+	}
+	return strings.Map(func(c rune) rune {
+		if !unicode.IsPrint(c) {
+			return ' '
+		}
+		return c
+	}, text)
 }

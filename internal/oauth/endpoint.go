@@ -4,6 +4,7 @@ package oauth
 import (
 	"context"
 	"crypto/x509"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/input"
 	"github.com/oncegate/oncegate/internal/origin"
 	"github.com/oncegate/oncegate/internal/secrets"
 )
@@ -50,13 +52,26 @@ func (e *Endpoint) Token(ctx context.Context) (_ string, expires time.Time, _ er
 		if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 			remark = "; name the endpoint's CA in UPSTREAM_SASL_OAUTH_CA_FILE"
 		}
-		// The error contains the endpoint's response.
-		return "", time.Time{}, secrets.Scrubbed(fmt.Errorf("no token from UPSTREAM_SASL_TOKEN_URL: %w%s", err, remark), append(secretParts(e.URL), secret)...)
+		return "", time.Time{}, fmt.Errorf("no token from UPSTREAM_SASL_TOKEN_URL: %w%s", e.printable(err, secret), remark)
 	}
 	if token.Expiry.IsZero() {
 		return token.AccessToken, Expiry(token.AccessToken), nil
 	}
 	return token.AccessToken, token.Expiry, nil
+}
+
+// maxErrorBytes limits the text of an error, which may contain a whole web page.
+const maxErrorBytes = 500
+
+// printable returns an error without secrets, and short enough for a log. The error contains the
+// endpoint's response, which may repeat the request.
+func (e *Endpoint) printable(err error, secret string) error {
+	header := base64.RawStdEncoding.EncodeToString([]byte(url.QueryEscape(e.ClientID) + ":" + url.QueryEscape(secret)))
+	err = secrets.Scrubbed(err, append(secretParts(e.URL), header, secret)...)
+	if short := input.Excerpt(err.Error(), maxErrorBytes); short != err.Error() {
+		return errors.New(short)
+	}
+	return err
 }
 
 // transport returns a transport for one token, since the file of the CAs may change.

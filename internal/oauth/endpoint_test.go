@@ -1,17 +1,19 @@
 package oauth
 
 import (
+	"encoding/base64"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 )
 
 const clientSecret = "S3cr3t/+&"
 
-func endpointAt(url string) *Endpoint {
-	return &Endpoint{URL: url, ClientID: "app", ClientSecret: func() (string, error) { return clientSecret, nil }}
+func endpointAt(address string) *Endpoint {
+	return &Endpoint{URL: address, ClientID: "app", ClientSecret: func() (string, error) { return clientSecret, nil }}
 }
 
 func TestSecretDoesNotFollowARedirect(t *testing.T) {
@@ -36,5 +38,21 @@ func TestSecretDoesNotFollowARedirect(t *testing.T) {
 	}
 	if token, _, err := endpointAt(named.URL + "/moved").Token(t.Context()); token != "t" {
 		t.Errorf("a redirect within the origin: %v", err)
+	}
+}
+
+func TestErrorPageIsShortAndHasNoSecret(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "text/html")
+		w.WriteHeader(http.StatusUnauthorized)
+		header := base64.StdEncoding.EncodeToString([]byte("app:" + url.QueryEscape(clientSecret)))
+		fmt.Fprint(w, "denied: ", header, " ", r.FormValue("client_secret"), "\x1b[2J", strings.Repeat("x", 300_000))
+	}))
+	defer server.Close()
+	_, _, err := endpointAt(server.URL).Token(t.Context())
+	text := fmt.Sprint(err)
+	if len(text) > 1000 || !strings.Contains(text, "401") || strings.Count(text, "[redacted]") != 2 || strings.Contains(text, "\x1b") {
+		t.Errorf("%d bytes: %.300q", len(text), text)
 	}
 }
