@@ -75,20 +75,34 @@ func readPodOptions(annotations map[string]string) (*podOptions, error) {
 		resources:  make(map[resource]string),
 	}
 	for _, name := range slices.Sorted(maps.Keys(annotations)) {
-		if len(name) < len(prefix) || !strings.EqualFold(name[:len(prefix)], prefix) {
+		if !isOurs(name) {
 			continue
 		}
 		value := annotations[name]
 		if err := w.read(name, value); err != nil && !strings.HasPrefix(name, prefix) {
 			w.ignored = append(w.ignored, fmt.Sprintf("annotation %s has no effect: write %s in lower case", name, prefix))
 		} else if err != nil {
-			return nil, fmt.Errorf("annotation %s: %q %w", name, value, err)
+			return nil, fmt.Errorf("annotation %s: %s %w", name, quoted(name, value), err)
 		}
 	}
 	if len(w.containers) > 0 && len(w.bootstrap) == 0 {
 		return nil, fmt.Errorf("annotation %s chooses containers for the bootstrap servers, but %s is missing: it names the variable", annotationFor, annotationEnv)
 	}
 	return w, nil
+}
+
+// isOurs reports whether an annotation has Oncegate's prefix, in any case.
+func isOurs(name string) bool {
+	return len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix)
+}
+
+// quoted returns an annotation's value for a message, unless it may be a secret. That is so if the
+// annotation is misspelt, or if a secret stands in place of a Secret's name.
+func quoted(name, value string) string {
+	if !slices.Contains(known(), name) || name == annotationSecret || name == annotationFiles {
+		return "its value"
+	}
+	return strconv.Quote(input.Excerpt(value, maxNameBytes))
 }
 
 func (w *podOptions) read(name, value string) (err error) {
@@ -116,6 +130,9 @@ func (w *podOptions) read(name, value string) (err error) {
 		w.configMaps, err = list(value, objectName, "the name of a ConfigMap")
 	case annotationSecret:
 		w.secrets, err = list(value, objectName, "the name of a Secret")
+		if err != nil && !errors.Is(err, errLongList) && !errors.Is(err, errSpace) { // the others quote the value
+			return errors.New("is not the name of a Secret, or a list of such names")
+		}
 	case annotationFiles:
 		if !objectName.MatchString(value) {
 			return fmt.Errorf("is not the name of a Secret")
@@ -183,19 +200,27 @@ func (r resource) quantity(value string) (string, error) {
 // spaced matches two words with only spaces between them. They may be one name with a typing error.
 var spaced = regexp.MustCompile(`^[^\[]*\w +\w`)
 
+var (
+	errSpace    = errors.New("has a space in it: a name has none, and commas separate several")
+	errLongList = fmt.Errorf("has more than %d names", maxNames)
+)
+
 // list reads a list of at least one name.
 func list(value string, form *regexp.Regexp, what string) ([]string, error) {
 	names := input.List(value)
 	if len(names) == 0 {
 		names = []string{value}
 	}
+	if len(names) > maxNames {
+		return nil, errLongList
+	}
 	for _, name := range names {
-		if !form.MatchString(name) {
-			return nil, fmt.Errorf("holds %q, which is not %s", name, what)
+		if len(name) > maxNameBytes || !form.MatchString(name) {
+			return nil, fmt.Errorf("holds %q, which is not %s", input.Excerpt(name, maxNameBytes), what)
 		}
 	}
 	if spaced.MatchString(value) {
-		return nil, fmt.Errorf("has a space in it: a name has none, and commas separate several")
+		return nil, errSpace
 	}
 	return names, nil
 }

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/input"
 	"github.com/oncegate/oncegate/internal/origin"
 )
 
@@ -154,7 +155,7 @@ func (c *cluster) do(ctx context.Context, method, path, contentType string, in, 
 		if json.Unmarshal(text, &s) != nil || s.Message == "" {
 			s.Message = r.Status
 		}
-		return fmt.Errorf("%s %s: %s", method, path, s.Message)
+		return fmt.Errorf("%s %s: %s", method, path, input.Excerpt(s.Message, 1000))
 	}
 	if out == nil {
 		return nil

@@ -46,6 +46,7 @@ func (s *template) pod(p *pod, byNamespace bool) (*decision, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.warnings = shorten(a.warnings)
 	a.patch = append(a.patch, annotate(&p.Metadata, a)...)
 	return a, nil
 }
@@ -57,6 +58,9 @@ func (s *template) change(p *pod, byNamespace bool) (*decision, error) {
 	}
 	if p.hasContainer(containerName) {
 		return nil, fmt.Errorf("the pod has a container named %s, but the sidecar needs this name: rename the container", containerName)
+	}
+	if err := p.checkSize(); err != nil {
+		return nil, err
 	}
 	w, err := readPodOptions(p.Metadata.Annotations)
 	if err != nil {
@@ -224,17 +228,24 @@ func bootstrap(p *pod, w *podOptions, settings map[string]string, first int) (pa
 		host = "127.0.0.1"
 	}
 	address := net.JoinHostPort(host, strconv.Itoa(port))
+	variables := 0
 	set := func(path string, containers []container, from int) {
 		for i := from; i < len(containers); i++ {
 			c := &containers[i]
 			if len(w.containers) > 0 && !w.containers[c.Name] || c.RestartPolicy == "Always" && !w.containers[c.Name] {
 				continue
 			}
-			patch = append(patch, c.set(fmt.Sprintf("%s/%d/env", path, i), w.bootstrap, address)...)
+			variables += len(w.bootstrap)
+			if variables <= maxVariables {
+				patch = append(patch, c.set(fmt.Sprintf("%s/%d/env", path, i), w.bootstrap, address)...)
+			}
 		}
 	}
 	set("/spec/containers", p.Spec.Containers, 0)
 	set("/spec/initContainers", p.Spec.InitContainers, first)
+	if variables > maxVariables {
+		return nil, fmt.Errorf("annotation %s would set %d variables, more than %d: name fewer, or choose containers with %s", annotationEnv, variables, maxVariables, annotationFor)
+	}
 	return patch, nil
 }
 
@@ -264,8 +275,8 @@ func addressOf(name string, settings map[string]string) (host string, port int, 
 	_, address, err := input.Address(settings[name], 0)
 	host, digits, _ := net.SplitHostPort(address)
 	port, _ = strconv.Atoi(digits)
-	if err != nil || port == 0 {
-		return "", 0, fmt.Errorf("%s=%q is not host:port, with a port from 1 to 65535", name, settings[name])
+	if err != nil || port == 0 || len(host) > maxNameBytes {
+		return "", 0, fmt.Errorf("%s=%q is not host:port, with a port from 1 to 65535", name, input.Excerpt(settings[name], maxNameBytes))
 	}
 	return host, port, nil
 }

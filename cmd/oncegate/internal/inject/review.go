@@ -2,8 +2,11 @@ package inject
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+
+	"github.com/oncegate/oncegate/internal/input"
 )
 
 // review holds the fields of admission.k8s.io/v1's AdmissionReview that are used here.
@@ -77,6 +80,7 @@ func respondTo(body []byte, d decide, record func(*request, *decision, error)) (
 		record(in.Request, a, nil)
 		err = out.Response.allow(a)
 	} else {
+		err = errors.New(input.Excerpt(err.Error(), maxMessageBytes))
 		record(in.Request, &decision{outcome: refused}, err)
 	}
 	if err != nil {

@@ -30,7 +30,7 @@ func podWarnings(p *pod, settings map[string]string, admin int) (all []string) {
 	for i := range p.Spec.Containers {
 		for _, port := range p.Spec.Containers[i].Ports {
 			if port.ContainerPort == listen || port.ContainerPort == admin {
-				all = append(all, fmt.Sprintf("container %s uses port %d, but the sidecar listens on it too", p.Spec.Containers[i].Name, port.ContainerPort))
+				all = append(all, fmt.Sprintf("container %.63s uses port %d, but the sidecar listens on it too", p.Spec.Containers[i].Name, port.ContainerPort))
 			}
 		}
 	}
