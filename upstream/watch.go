@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"unicode/utf8"
+
+	"github.com/oncegate/oncegate/internal/wire"
 )
 
 const (
@@ -14,8 +16,6 @@ const (
 	maxWatched = 1000
 	// watchRounds is the number of refresh intervals during which an unused topic is still asked for.
 	watchRounds = 4
-	// maxNameLength is Kafka's limit for the name of a topic.
-	maxNameLength = 249
 )
 
 // watchlist holds the topics that clients write to.
@@ -50,7 +50,7 @@ func (c *Cluster) Watch(name string) {
 func (w *watchlist) add(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.topics[name] == nil && len(w.topics) < maxWatched && len(name) <= maxNameLength && utf8.ValidString(name) {
+	if w.topics[name] == nil && len(w.topics) < maxWatched && len(name) <= wire.MaxTopicName && utf8.ValidString(name) {
 		t := new(watched)
 		t.used.Store(w.round.Load())
 		w.topics[name] = t

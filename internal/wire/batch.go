@@ -85,7 +85,7 @@ const (
 	BatchBadMagic               // a magic that does not exist
 	BatchMany                   // more bytes than one batch: two or more batches
 	BatchBadCount               // a record count that is not the last offset delta + 1
-	BatchBadTopic               // the name of its topic is not UTF-8, so there is no such topic
+	BatchBadTopic               // the name of its topic is too long or not UTF-8, so there is no such topic
 )
 
 func (p BatchProblem) String() string {
@@ -105,7 +105,7 @@ func (p BatchProblem) String() string {
 	case BatchBadCount:
 		return "a batch with an impossible record count"
 	case BatchBadTopic:
-		return "for a topic whose name is not UTF-8"
+		return "for a topic whose name is too long or not UTF-8"
 	}
 	return "unknown"
 }

@@ -5,6 +5,9 @@ import (
 	"unicode/utf8"
 )
 
+// MaxTopicName is Kafka's limit for the name of a topic, in bytes. Oncegate remembers no longer name.
+const MaxTopicName = 249
+
 // asKafkaReads returns a topic's name as a broker reads it, and repeats it in its response. Java
 // replaces each malformed UTF-8 sequence by U+FFFD. ok is false if there was one.
 func asKafkaReads(name []byte) (read []byte, ok bool) {

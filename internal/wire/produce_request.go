@@ -148,7 +148,7 @@ func (p *Produce) peekTopic(r *reader, flexible bool) {
 		if p.Header.Version < MinProduce {
 			part.Batch, part.Problem = BatchHeader{}, BatchOldMagic
 		}
-		if !named {
+		if !named || len(t.name) > MaxTopicName {
 			part.Problem = BatchBadTopic
 		}
 		if flexible {

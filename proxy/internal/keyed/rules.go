@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/match"
 	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -120,6 +121,9 @@ func (r *Rules) index(topic string) int {
 
 // OfName is like Of, for a name that is part of a request. It remembers the names.
 func (r *Rules) OfName(name []byte) *Rule {
+	if len(name) > wire.MaxTopicName {
+		return nil
+	}
 	r.mu.RLock()
 	rule, known := r.named[string(name)]
 	r.mu.RUnlock()
