@@ -102,7 +102,7 @@ func (p *Producer) Send(all []Message) error {
 // isMessageError reports whether an error is caused by a message, so that the broker would accept
 // others.
 func isMessageError(err error) bool {
-	return isTooLarge(err) || errors.Is(err, sarama.ErrInvalidTimestamp)
+	return isTooLarge(err) || errors.Is(err, sarama.ErrInvalidTimestamp) || errors.Is(err, sarama.ErrInvalidRecord)
 }
 
 func isTooLarge(err error) bool {

@@ -5,24 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"iter"
 	"sync"
 	"time"
 
 	"github.com/IBM/sarama"
 	"go.uber.org/zap"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/oncegate/oncegate/internal/counts"
 )
 
-const (
-	// maxInFlightBytes limits the letters in flight. The proxy's memory budget counts only their
-	// compressed size.
-	maxInFlightBytes = 8 << 20
-	// retryBackoff is the time between a failure and the next attempt to reach a topic.
-	retryBackoff = time.Second
-)
+// retryBackoff is the time between a failure and the next attempt to reach a topic.
+const retryBackoff = time.Second
 
 // Writer writes letters to their topics. It connects when the first letter arrives. It is safe for concurrent use.
 type Writer struct {
@@ -31,7 +24,7 @@ type Writer struct {
 	log     *zap.Logger
 	life    context.Context
 	end     context.CancelFunc
-	room    *semaphore.Weighted
+	rooms   rooms
 	running sync.WaitGroup
 	topics  sync.Map // a *topicWriter by its topic's name
 }
@@ -53,7 +46,7 @@ type lease struct {
 
 // NewWriter returns a writer. The caller must close it.
 func NewWriter(k Kafka, counted *counts.Letters, log *zap.Logger) *Writer {
-	w := &Writer{kafka: k, counts: counted, log: log, room: semaphore.NewWeighted(maxInFlightBytes)}
+	w := &Writer{kafka: k, counts: counted, log: log, rooms: newRooms()}
 	w.life, w.end = context.WithCancel(context.Background())
 	return w
 }
@@ -76,52 +69,60 @@ type Delivery struct {
 	Err  error         // nil if Kafka has stored all
 }
 
-// Post starts to write letters, which must belong to one partition. If it has to wait for memory,
-// it reads them a second time afterwards. It keeps none of their bytes. The first error from
-// letters ends the delivery.
-func (w *Writer) Post(ctx context.Context, topic string, letters iter.Seq2[*Letter, error]) *Delivery {
-	d := &Delivery{Done: make(chan struct{})}
-	all, size, err := wrapAll(letters)
-	if err == nil && !w.room.TryAcquire(size) {
-		all, err = w.waitForRoom(ctx, size, letters)
+// Letters calls yield for some letters of one partition, from the index first on, until yield returns
+// false. A letter is valid only during that call.
+type Letters func(first int, yield func(*Letter) bool) error
+
+// Post starts to write letters. It reads them several times, and keeps none of their bytes. If that
+// fails at first, it writes none. Many letters are written in parts, and Post waits for all parts but
+// the last.
+func (w *Writer) Post(ctx context.Context, topic string, letters Letters) *Delivery {
+	parts, err := divide(letters)
+	for i := 0; i < len(parts) && err == nil; i++ {
+		var d *Delivery
+		d, err = w.post(ctx, topic, letters, parts[i])
+		if err != nil {
+			break
+		}
+		if i == len(parts)-1 {
+			return d
+		}
+		select {
+		case <-d.Done:
+			err = d.Err
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
 	}
-	if err != nil {
-		d.Err = err
-		close(d.Done)
-		return d
-	}
-	w.running.Go(func() {
-		defer close(d.Done)
-		defer w.room.Release(size)
-		d.Err = w.write(topic, all)
-	})
+	d := &Delivery{Done: make(chan struct{}), Err: err}
+	close(d.Done)
 	return d
 }
 
-func (w *Writer) waitForRoom(ctx context.Context, size int64, letters iter.Seq2[*Letter, error]) ([]Message, error) {
-	if err := w.room.Acquire(ctx, size); err != nil {
+// post waits for the memory of a part, and starts to write it.
+func (w *Writer) post(ctx context.Context, topic string, letters Letters, p part) (*Delivery, error) {
+	leave, err := w.rooms.enter(ctx, p.bytes)
+	if err != nil {
 		return nil, err
 	}
-	all, _, err := wrapAll(letters)
+	all := make([]Message, 0, p.count)
+	err = letters(p.first, func(l *Letter) bool {
+		// The letters of one partition keep their order, because they get the same Partition. deliver maps
+		// that number to an existing partition.
+		all = append(all, Message{l.wrap(), int32(crc32.ChecksumIEEE([]byte(l.Topic))>>2) + l.Partition&(1<<30-1)})
+		return len(all) < p.count
+	})
 	if err != nil {
-		w.room.Release(size)
+		leave()
+		return nil, err
 	}
-	return all, err
-}
-
-// wrapAll returns the messages for some letters, and the memory that they need. The letters of one
-// partition keep their order, because they get the same Partition. deliver maps that number to an
-// existing partition.
-func wrapAll(letters iter.Seq2[*Letter, error]) (all []Message, size int64, err error) {
-	for l, err := range letters {
-		if err != nil {
-			return nil, 0, err
-		}
-		m := Message{l.wrap(), int32(crc32.ChecksumIEEE([]byte(l.Topic))>>2) + l.Partition&(1<<30-1)}
-		all = append(all, m)
-		size += int64(m.Size())
-	}
-	return all, min(size, maxInFlightBytes), nil
+	d := &Delivery{Done: make(chan struct{})}
+	w.running.Go(func() {
+		defer close(d.Done)
+		defer leave()
+		d.Err = w.write(topic, all)
+	})
+	return d, nil
 }
 
 // write returns when Kafka has stored all messages, or when that has failed.
@@ -143,7 +144,7 @@ func (w *Writer) write(topic string, all []Message) error {
 		return nil
 	case isTooLarge(err):
 		err = &Problem{What: "a message is too large for the dead-letter topic " + topic, Remedy: "raise its max.message.bytes"}
-	case l != nil:
+	case l != nil && !isMessageError(err): // other letters can still use the producer
 		w.retire(box, l)
 	}
 	w.counts.Failed.Add(uint64(len(all)))

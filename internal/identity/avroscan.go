@@ -2,7 +2,6 @@ package identity
 
 import (
 	"bytes"
-	"context"
 	"encoding/binary"
 	"fmt"
 )
@@ -12,7 +11,7 @@ import (
 const maxUnknown = 16
 
 // scanAvro finds the schema that a record names, and the paths in its value.
-func (r *Reader) scanAvro(ctx context.Context, rec *Record, paths []path) (Why, error) {
+func (r *Reader) scanAvro(rec *Record, paths []path) (Why, error) {
 	if !NamesSchema(rec) {
 		return Unreadable, nil
 	}
@@ -21,16 +20,16 @@ func (r *Reader) scanAvro(ctx context.Context, rec *Record, paths []path) (Why, 
 	}
 	// A program may copy the headers of its input, and write a prefix. And a value whose schema is
 	// named in a header may begin like a prefix by chance. So both are tried.
-	why, err := r.scanByHeader(ctx, rec, paths)
+	why, err := r.scanByHeader(rec, paths)
 	id, _, prefixed := confluentID(rec.Value)
 	fits := err == nil && why == Found
 	switch {
 	case !prefixed, fits && id.number >= unlikelyNumber:
 		return why, err
 	case fits:
-		return r.compareWithPrefix(ctx, rec, paths)
+		return r.compareWithPrefix(rec, paths)
 	}
-	other, otherErr := r.scanByPrefix(ctx, rec.Value, paths)
+	other, otherErr := r.scanByPrefix(rec.Value, paths)
 	if other == Found || why == Unreadable || why == ApicurioID {
 		return other, otherErr
 	}
@@ -48,7 +47,7 @@ const unlikelyNumber = 1 << 24
 // With some schemas, each value begins like a different prefix. Once the registry has reported
 // maxUnknown of these as unknown, for one topic and header schema, only the schemas that are
 // already known compete with the header.
-func (r *Reader) compareWithPrefix(ctx context.Context, rec *Record, paths []path) (Why, error) {
+func (r *Reader) compareWithPrefix(rec *Record, paths []path) (Why, error) {
 	w := &r.avro
 	ofHeader, unknown := w.schema, w.unknown
 	fields := r.avroFields(ofHeader, rec.Value, paths)
@@ -56,7 +55,7 @@ func (r *Reader) compareWithPrefix(ctx context.Context, rec *Record, paths []pat
 	source.topic = r.Topic
 	settled := r.Registry.falsePrefixes.of(source) >= maxUnknown
 	w.knownOnly = settled
-	why, err := r.scanByPrefix(ctx, rec.Value, paths)
+	why, err := r.scanByPrefix(rec.Value, paths)
 	w.knownOnly = false
 	if w.unknown > unknown && (why == UnknownSchema || why == ApicurioID) {
 		r.Registry.falsePrefixes.add(source)
@@ -74,12 +73,12 @@ func (r *Reader) compareWithPrefix(ctx context.Context, rec *Record, paths []pat
 }
 
 // scanByPrefix reads a value that begins with one of the prefixes.
-func (r *Reader) scanByPrefix(ctx context.Context, value []byte, paths []path) (Why, error) {
+func (r *Reader) scanByPrefix(value []byte, paths []path) (Why, error) {
 	id, body, _ := confluentID(value)
 	if hasLongID(value) && r.Registry.isApicurio() {
-		return r.scanByLongID(ctx, value, paths)
+		return r.scanByLongID(value, paths)
 	}
-	why, err := r.scanBy(ctx, id, body, paths)
+	why, err := r.scanBy(id, body, paths)
 	if why == UnknownSchema && hasLongID(value) {
 		return ApicurioID, err
 	}
@@ -87,9 +86,9 @@ func (r *Reader) scanByPrefix(ctx context.Context, value []byte, paths []path) (
 }
 
 // scanByHeader returns Unreadable if no header names a schema.
-func (r *Reader) scanByHeader(ctx context.Context, rec *Record, paths []path) (Why, error) {
+func (r *Reader) scanByHeader(rec *Record, paths []path) (Why, error) {
 	if id, ok := confluentHeaderID(rec); ok {
-		return r.scanBy(ctx, id, rec.Value, paths)
+		return r.scanBy(id, rec.Value, paths)
 	}
 	id, ok := apicurioHeaderID(rec)
 	if encoding, _ := rec.header(apicurioEncoding); !ok || string(encoding) == "JSON" {
@@ -98,13 +97,13 @@ func (r *Reader) scanByHeader(ctx context.Context, rec *Record, paths []path) (W
 	if !r.Registry.isApicurio() {
 		return ApicurioID, nil
 	}
-	return r.scanBy(ctx, id, rec.Value, paths)
+	return r.scanBy(id, rec.Value, paths)
 }
 
 // scanByLongID reads a value after Apicurio's 8-byte schema id. By default, that is a global id in
 // Apicurio 2 and a content id in Apicurio 3, and the value does not tell which. So both schemas are
 // tried. If both fit the value, they must agree on the id.
-func (r *Reader) scanByLongID(ctx context.Context, value []byte, paths []path) (Why, error) {
+func (r *Reader) scanByLongID(value []byte, paths []path) (Why, error) {
 	number, body := binary.BigEndian.Uint32(value[prefixLen:]), value[longPrefixLen:]
 	var fitting []*avroType
 	failure := UnknownSchema
@@ -112,7 +111,7 @@ func (r *Reader) scanByLongID(ctx context.Context, value []byte, paths []path) (
 		if r.avro.unknown >= maxUnknown { // the schema that is not looked up may be the right one
 			return UnknownSchema, nil
 		}
-		schema, why, err := r.avroSchema(ctx, schemaID{kind: kind, number: number})
+		schema, why, err := r.avroSchema(schemaID{kind: kind, number: number})
 		if err != nil {
 			return Found, err
 		}
@@ -162,8 +161,8 @@ func (r *Reader) scannedFields(paths []path) []byte {
 	return fields
 }
 
-func (r *Reader) scanBy(ctx context.Context, id schemaID, body []byte, paths []path) (Why, error) {
-	schema, why, err := r.avroSchema(ctx, id)
+func (r *Reader) scanBy(id schemaID, body []byte, paths []path) (Why, error) {
+	schema, why, err := r.avroSchema(id)
 	if schema == nil {
 		return why, err
 	}
@@ -192,7 +191,7 @@ func (r *Reader) scanValue(schema *avroType, body []byte, paths []path) Why {
 }
 
 // avroSchema returns a schema, or why there is none.
-func (r *Reader) avroSchema(ctx context.Context, id schemaID) (*avroType, Why, error) {
+func (r *Reader) avroSchema(id schemaID) (*avroType, Why, error) {
 	w := &r.avro
 	if id.kind == byNumber {
 		id.topic = r.Topic
@@ -200,7 +199,7 @@ func (r *Reader) avroSchema(ctx context.Context, id schemaID) (*avroType, Why, e
 	if w.schema != nil && w.schemaID == id {
 		return w.schema, Found, nil
 	}
-	got, waited, err := r.Registry.schema(ctx, id, w.unknown < maxUnknown && !w.knownOnly)
+	got, waited, err := r.lookUp(id)
 	switch {
 	case err != nil:
 		return nil, Found, err

@@ -57,7 +57,7 @@ func (r *Reader) Candidates(ctx context.Context, rec *Record) ([]Candidate, erro
 		return l.all, nil
 	}
 	if r.Registry != nil {
-		why, err := r.scanAvro(ctx, rec, []path{nil})
+		why, err := r.awaitScanAvro(ctx, rec, []path{nil})
 		if err != nil {
 			return l.all, err
 		}

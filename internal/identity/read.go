@@ -62,17 +62,41 @@ type Reader struct {
 	event   jsonScanner
 	avro    avroWalker
 	members members
+	tries
 }
 
 // Read returns the record's id, or why it has none. The id is valid until the Reader's next use.
 // Ids of one identity are equal if their bytes are equal. An error is temporary: the registry did
 // not respond, so it is not known whether the record has an id.
 func (r *Reader) Read(ctx context.Context, id *Identity, rec *Record) (what []byte, lack Lack, err error) {
+	for {
+		what, lack, err = r.TryRead(id, rec)
+		if !r.IsWaiting() {
+			return what, lack, err
+		}
+		if err := r.Await(ctx); err != nil {
+			return nil, Lack{}, err
+		}
+	}
+}
+
+// TryRead is like Read, but fails instead of waiting for the registry. If IsWaiting is true then, call
+// Await, and try the same record again.
+func (r *Reader) TryRead(id *Identity, rec *Record) (what []byte, lack Lack, err error) {
+	r.beginTry()
+	what, lack, err = r.read(id, rec)
+	if !r.endTry() {
+		return nil, Lack{}, errNotYet
+	}
+	return what, lack, err
+}
+
+func (r *Reader) read(id *Identity, rec *Record) (what []byte, lack Lack, err error) {
 	r.out = r.out[:0]
 	for i := range id.parts {
 		p := &id.parts[i]
 		start := r.open()
-		why, err := r.part(ctx, id, p, rec)
+		why, err := r.part(id, p, rec)
 		if err != nil {
 			return nil, Lack{}, err
 		}
@@ -108,7 +132,7 @@ func (r *Reader) close(start int) {
 }
 
 // part appends one part of the id.
-func (r *Reader) part(ctx context.Context, id *Identity, p *part, rec *Record) (Why, error) {
+func (r *Reader) part(id *Identity, p *part, rec *Record) (Why, error) {
 	switch p.kind {
 	case KindHeader:
 		value, why := rec.header(p.header)
@@ -149,7 +173,7 @@ func (r *Reader) part(ctx context.Context, id *Identity, p *part, rec *Record) (
 		return r.jsonField(&r.json, p.index), nil
 	case KindAvro:
 		if p.index == 0 {
-			why, err := r.scanAvro(ctx, rec, id.avro)
+			why, err := r.scanAvro(rec, id.avro)
 			if why != Found || err != nil {
 				return why, err
 			}

@@ -60,7 +60,8 @@ type Registry struct {
 	known   cacheList // schemas have their own space, so that garbage can't evict them
 	others  cacheList
 	shared  map[digest]*sharedSchema // the schemas of the known entries
-	first   int                      // the server that answered last
+	queues  queues
+	first   int // the server that answered last
 }
 
 // entry is the result for one schema id. Registry.mu guards it. done is closed when the first
@@ -99,6 +100,7 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 		transport: newTransport(cfg.TLS, timeout),
 		timeout:   timeout,
 		requests:  make(chan struct{}, maxRequests),
+		queues:    make(queues),
 		entries:   make(map[schemaID]*entry),
 		shared:    make(map[digest]*sharedSchema),
 	}
@@ -155,31 +157,32 @@ func (r *Registry) isApicurio() bool {
 	return !slices.ContainsFunc(r.servers, func(s *server) bool { return s.apicurio == "" })
 }
 
-// schema returns the registry's result for an id. If mayAsk is false, it only uses the cache.
-// waited reports whether it had to wait for a response.
-func (r *Registry) schema(ctx context.Context, id schemaID, mayAsk bool) (got loaded, waited bool, err error) {
+// schema returns the registry's result for an id, or the entry in which it will arrive. If mayAsk is
+// false, it only uses the cache.
+func (r *Registry) schema(id schemaID, mayAsk bool) (got loaded, pending *entry, err error) {
 	if id.number > math.MaxInt32 {
-		return loaded{why: UnknownSchema}, false, nil
+		return loaded{why: UnknownSchema}, nil, nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if mayAsk && r.entries[id] == nil && r.queues.isFull(id.topic) {
+		return loaded{}, nil, errQueueFull
+	}
 	e := r.lookUp(id, mayAsk)
-	if e == nil {
-		return loaded{why: UnknownSchema}, false, nil
+	switch {
+	case e == nil:
+		return loaded{why: UnknownSchema}, nil, nil
+	case e.bytes == 0:
+		return loaded{}, e, nil
 	}
-	waited = e.bytes == 0
-	if waited {
-		r.mu.Unlock()
-		select {
-		case <-e.done:
-		case <-ctx.Done():
-		}
-		r.mu.Lock()
-		if e.bytes == 0 {
-			return loaded{}, true, fmt.Errorf("%w: %w", ErrRegistry, ctx.Err())
-		}
-	}
-	return e.got, waited, e.err
+	return e.got, nil, e.err
+}
+
+// resultOf returns the result in an entry that is done.
+func (r *Registry) resultOf(e *entry) (loaded, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return e.got, e.err
 }
 
 // lookUp returns the entry for an id, and starts a request if the entry is new or expired. If
@@ -197,13 +200,21 @@ func (r *Registry) lookUp(id schemaID, mayAsk bool) *entry {
 	case e == nil || expired:
 		e = &entry{id: id, done: make(chan struct{})}
 		r.entries[id] = e
-		go r.fetch(e) // others may wait for it, so it does not end with the caller's context
+		go r.fetch(e, r.queues.join(id.topic)) // others may wait for it, so it does not end with the caller's context
 	}
 	return e
 }
 
-// load asks for a schema.
-func (r *Registry) load(id schemaID) (got loaded, err error) {
+// load asks for a schema. It waits for its turn in q, unless that is nil.
+func (r *Registry) load(id schemaID, q *queue) (got loaded, err error) {
+	if q != nil {
+		select {
+		case q.turns <- struct{}{}:
+			defer func() { <-q.turns }()
+		case <-time.After(r.timeout):
+			return loaded{}, errQueueFull
+		}
+	}
 	err = r.request(r.ctx, func(ctx context.Context, s *server) (err error) {
 		got, err = loadFrom(ctx, s, id)
 		return err
@@ -214,7 +225,7 @@ func (r *Registry) load(id schemaID) (got loaded, err error) {
 // refresh requests a known schema again. The schema stays unless the registry returns another one,
 // because producers keep using a schema that was deleted.
 func (r *Registry) refresh(e *entry) {
-	got, err := r.load(e.id)
+	got, err := r.load(e.id, nil)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.until = time.Now().Add(schemaTTL)
@@ -263,10 +274,12 @@ func (r *Registry) release(e *entry) {
 	e.uses = nil
 }
 
-func (r *Registry) fetch(e *entry) {
-	got, err := r.load(e.id)
+// fetch gets the first result for an entry, when it is its turn in q.
+func (r *Registry) fetch(e *entry, q *queue) {
+	got, err := r.load(e.id, q)
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.queues.leave(e.id.topic)
 	defer close(e.done)
 	spare, borrowed := r.fromReserve(e.id)
 	borrowed = borrowed && err != nil

@@ -98,7 +98,9 @@ func (s *headerScan) read(r *record) {
 		switch {
 		case *known == text && text != "":
 		case s.id.Deliveries.Has(text) && !s.id.isIDHeader(&h):
-			s.marks = append(s.marks, h)
+			if len(s.marks) <= maxHeaders {
+				s.marks = append(s.marks, h)
+			}
 			s.counters = true
 		default:
 			*known = text
@@ -108,10 +110,13 @@ func (s *headerScan) read(r *record) {
 	if !whole {
 		s.value = nil
 	}
-	if len(s.marks) > 1 {
+	if len(s.marks) > 1 && !s.isOverrun() {
 		slices.SortStableFunc(s.marks, func(a, b header) int { return bytes.Compare(a.name, b.name) })
 	}
 }
+
+// isOverrun reports whether the last record has too many marks to get an id.
+func (s *headerScan) isOverrun() bool { return len(s.marks) > maxHeaders }
 
 // isIDHeader reports whether h is a header that holds the id, or a part of it.
 func (id *Identity) isIDHeader(h *header) bool {

@@ -19,86 +19,127 @@ import (
 // larger.
 const maxInflated = 32 << 20
 
-// inflating limits how many batches are decompressed and decoded at the same time.
+// inflating limits how many batches are decompressed at the same time. Each decoder has buffers of its own.
 var inflating = make(chan struct{}, 2)
 
-var errInflated = fmt.Errorf("the decompressed records take more than %d MiB", maxInflated>>20)
+// ErrTooLarge is wrapped by the error for a batch that exceeds a limit, but may be valid.
+var ErrTooLarge = errors.New("the batch is too large to be read")
 
-// inflate decompresses records. franz-go has a decoder for this, but its size limit
-// can't be changed.
+var errInflated = fmt.Errorf("%w: its records take more than %d MiB", ErrTooLarge, maxInflated>>20)
+
+// inflate decompresses the records of a batch that is to be joined with others.
 func inflate(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	return inflateUpTo(src, codec, mediumBytes)
+}
+
+// inflateUpTo decompresses records. It returns errInflated if they take more than limit bytes.
+// franz-go has a decoder for this, but its size limit can't be changed.
+func inflateUpTo(src []byte, codec kgo.CompressionCodecType, limit int) ([]byte, error) {
 	switch codec {
 	case kgo.CodecGzip:
 		r, err := gzip.NewReader(bytes.NewReader(src))
 		if err != nil {
 			return nil, err
 		}
-		return readAll(r)
+		return readAll(r, limit)
 	case kgo.CodecLz4:
-		return readAll(lz4.NewReader(bytes.NewReader(src)))
+		return readAll(lz4.NewReader(bytes.NewReader(src)), limit)
 	case kgo.CodecZstd:
-		r, err := zstd.NewReader(bytes.NewReader(src), zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(maxInflated))
-		if err != nil {
-			return nil, err
-		}
-		defer r.Close()
-		return readAll(r)
+		return inflateZstd(src, limit)
 	case kgo.CodecSnappy:
-		return inflateSnappy(src)
+		return inflateSnappy(src, limit)
 	}
 	return nil, fmt.Errorf("compression codec %d is unknown", codec)
 }
 
 // readAll reads to the end, or to the limit.
-func readAll(r io.Reader) ([]byte, error) {
-	out, err := io.ReadAll(io.LimitReader(r, maxInflated+1))
-	if err == nil && len(out) > maxInflated {
-		err = errInflated
+func readAll(r io.Reader, limit int) (out []byte, err error) {
+	r = io.LimitReader(r, int64(limit)+1)
+	if limit < maxInflated {
+		out, err = io.ReadAll(r)
+	} else { // a buffer that grows would take twice as much
+		buf := bytes.NewBuffer(make([]byte, 0, limit+1+bytes.MinRead))
+		_, err = buf.ReadFrom(r)
+		out = buf.Bytes()
+	}
+	if err == nil && len(out) > limit {
+		return nil, errInflated
 	}
 	return out, err
+}
+
+// inflateZstd decompresses into a buffer of a fixed size, and starts again if that is too small. A
+// stream decoder would take the memory that the frame's header asks for.
+func inflateZstd(src []byte, limit int) ([]byte, error) {
+	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecodeAllCapLimit(true))
+	if err != nil {
+		return nil, err
+	}
+	defer r.Close()
+	const growth = 8
+	size := max(32<<10, growth*len(src))
+	if limit == maxInflated {
+		size = limit
+	}
+	for ; ; size *= growth {
+		out, err := r.DecodeAll(src, make([]byte, 0, min(size, limit)))
+		switch {
+		case !errors.Is(err, zstd.ErrDecoderSizeExceeded):
+			return out, err
+		case size >= limit:
+			return nil, errInflated
+		}
+	}
 }
 
 // xerial is the start of snappy data in the framing that Java clients use. Two version
 // numbers of four bytes each follow it, and then blocks, each with its length before it.
 var xerial = []byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0}
 
-func inflateSnappy(src []byte) ([]byte, error) {
-	if !bytes.HasPrefix(src, xerial) {
-		return appendSnappy(nil, src)
-	}
-	if len(src) < 16 {
-		return nil, errFraming
-	}
-	var out []byte
-	for src = src[16:]; len(src) > 0; {
-		if len(src) < 4 {
-			return nil, errFraming
+func inflateSnappy(src []byte, limit int) ([]byte, error) {
+	size := 0
+	err := eachSnappyBlock(src, func(block []byte) error {
+		n, err := s2.DecodedLen(block)
+		if err == nil && n > limit-size {
+			return errInflated
 		}
-		size := int64(binary.BigEndian.Uint32(src))
-		src = src[4:]
-		if size > int64(len(src)) {
-			return nil, errFraming
-		}
-		var err error
-		out, err = appendSnappy(out, src[:size])
-		if err != nil {
-			return nil, err
-		}
-		src = src[size:]
+		size += n
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
-	return out, nil
+	out := make([]byte, size)
+	rest := out
+	return out, eachSnappyBlock(src, func(block []byte) error {
+		decoded, err := s2.Decode(rest, block)
+		rest = rest[len(decoded):]
+		return err
+	})
 }
 
 var errFraming = errors.New("the framing of snappy data is damaged")
 
-func appendSnappy(out, block []byte) ([]byte, error) {
-	n, err := s2.DecodedLen(block)
-	if err != nil {
-		return nil, err
+func eachSnappyBlock(src []byte, f func(block []byte) error) error {
+	if !bytes.HasPrefix(src, xerial) {
+		return f(src)
 	}
-	if n > maxInflated-len(out) {
-		return nil, errInflated
+	if len(src) < 16 {
+		return errFraming
 	}
-	decoded, err := s2.Decode(nil, block)
-	return append(out, decoded...), err
+	for src = src[16:]; len(src) > 0; {
+		if len(src) < 4 {
+			return errFraming
+		}
+		size := int64(binary.BigEndian.Uint32(src))
+		src = src[4:]
+		if size > int64(len(src)) {
+			return errFraming
+		}
+		if err := f(src[:size]); err != nil {
+			return err
+		}
+		src = src[size:]
+	}
+	return nil
 }

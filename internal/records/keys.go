@@ -77,6 +77,7 @@ func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
 }
 
 // ReadKeys returns the ids of the batch's records. An error is temporary: the registry did not answer.
+// After an error, b may only be released, unless ctx had ended before.
 func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 	src, err := newSource(id)
 	if err != nil {
@@ -92,12 +93,18 @@ func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 	var lacking []Lacking
 	var withoutID []int
 	headers := headerScan{id: id}
-	for i := range b.records {
+	for i := 0; i < len(b.records); i++ {
 		r := &b.records[i]
 		headers.read(r)
-		what, found, err := src.read(ctx, b, r, headers.value)
+		what, found, err := src.read(b, r, &headers)
 		if err != nil {
-			return Keyed{}, err
+			headers = headerScan{id: id, counters: headers.counters} // it refers to the records
+			d.parts = nil
+			if err := src.awaitSchema(ctx, b, err); err != nil {
+				return Keyed{}, err
+			}
+			i-- // read the record again
+			continue
 		}
 		if found {
 			all[i].Key = d.key(r, headers.marks, what, !hasContent && r.tombstone)
@@ -213,7 +220,10 @@ func appendField(to, field []byte) []byte {
 
 func (d *digester) sum(of kind, parts ...[]byte) keys.Key {
 	d.buf = append(append(d.buf[:0], d.scope[:]...), byte(of))
-	for _, p := range parts {
+	for i, p := range parts {
+		if len(p) > maxCopied {
+			return d.sumInPlace(parts[i:])
+		}
 		d.buf = append(d.buf, p...)
 	}
 	// sha256.Sum256 spends a third of its time on copies for the padding. So the padding is added here
@@ -226,4 +236,18 @@ func (d *digester) sum(of kind, parts ...[]byte) keys.Key {
 	d.hash.Write(d.buf)
 	d.buf, _ = d.hash.AppendBinary(d.buf[:0]) // it never fails
 	return keys.Key{binary.BigEndian.Uint64(d.buf[4:]), binary.BigEndian.Uint64(d.buf[12:])}
+}
+
+// maxCopied is the size of the largest input that sum copies, in bytes.
+const maxCopied = 16 << 10
+
+// sumInPlace returns the digest of d.buf and of the parts that follow it.
+func (d *digester) sumInPlace(parts [][]byte) keys.Key {
+	d.hash.Reset()
+	d.hash.Write(d.buf)
+	for _, p := range parts {
+		d.hash.Write(p)
+	}
+	d.buf = d.hash.Sum(d.buf[:0])
+	return keys.Key{binary.BigEndian.Uint64(d.buf), binary.BigEndian.Uint64(d.buf[8:])}
 }

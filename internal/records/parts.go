@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"fmt"
 	"sync"
 
 	"github.com/oncegate/oncegate/internal/identity"
@@ -43,6 +44,23 @@ func (b *Batch) IsTombstone(i int) bool { return b.records[i].tombstone }
 // Record fills rec with record i, and reports whether the record can be read. rec then refers to the
 // batch. The memory of rec's headers is reused.
 func (b *Batch) Record(i int, rec *identity.Record) bool { return b.fill(&b.records[i], rec) }
+
+// CheckHeaders returns an error if a broker would refuse the headers of record i, or if Record can't
+// read them. In that case it wraps ErrTooLarge.
+func (b *Batch) CheckHeaders(i int) error {
+	count, allNamed := 0, true
+	whole := b.records[i].eachHeader(func(h header) {
+		count++
+		allNamed = allNamed && h.name != nil
+	})
+	switch {
+	case !whole || !allNamed:
+		return fmt.Errorf("record %d has a damaged header, or one without a name", i)
+	case count > maxHeaders:
+		return fmt.Errorf("%w: record %d has more than %d headers", ErrTooLarge, i, maxHeaders)
+	}
+	return nil
+}
 
 // maxHeaders limits the headers of a record that has an id by parts. A header takes two bytes in
 // the record, and 48 in the list.
@@ -100,38 +118,64 @@ func newSource(id *Identity) (s source, err error) {
 func (s *source) release() {
 	if s.scratch != nil {
 		s.reader.Reset()
-		headers := s.record.Headers[:0]
-		clear(headers[:cap(headers)])
-		s.record = identity.Record{Headers: headers}
+		s.forgetRecord()
 		scratches.Put(s.scratch)
 	}
 }
 
-// read returns the bytes that make a record unique. If there are none, s.lack says why. header is the
-// value of the identity's header.
-func (s *source) read(ctx context.Context, b *Batch, r *record, header []byte) (what []byte, found bool, err error) {
+func (s *source) forgetRecord() {
+	headers := s.record.Headers[:0]
+	clear(headers[:cap(headers)])
+	s.record = identity.Record{Headers: headers}
+}
+
+// awaitSchema waits for the schema that read has missed with the error cause. Meanwhile b takes no
+// place in a room, so that a slow registry holds up no other batch.
+func (s *source) awaitSchema(ctx context.Context, b *Batch, cause error) error {
+	switch {
+	case !s.reader.IsWaiting():
+		return cause
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w: %w", identity.ErrRegistry, ctx.Err())
+	case b.room == nil:
+		return s.reader.Await(ctx)
+	}
+	s.forgetRecord()
+	b.unload()
+	if err := s.reader.Await(ctx); err != nil {
+		return err
+	}
+	return b.load()
+}
+
+// read returns the bytes that make a record unique. If there are none, s.lack says why. headers has
+// just read the record. read does not wait for the registry.
+func (s *source) read(b *Batch, r *record, headers *headerScan) (what []byte, found bool, err error) {
 	switch s.id.By {
 	case ByParts:
 		s.lack = identity.Lack{Part: s.id.Parts, Why: identity.Unreadable}
 		if b.fill(r, &s.record) {
-			what, s.lack, err = s.reader.Read(ctx, s.parts, &s.record)
+			what, s.lack, err = s.reader.TryRead(s.parts, &s.record)
 		}
 		return what, s.lack.Why == identity.Found, err
 	case ByNothing:
 		return nil, false, nil
 	case ByHeader:
-		what, found = header, len(header) > 0
+		what, found = headers.value, len(headers.value) > 0
 	default:
 		what, found = r.keyAndValue(s.id.By)
 	}
-	if found {
+	if found && !headers.isOverrun() {
 		return what, true, nil
 	}
 	if s.lack.Part == "" {
 		s.lack.Part = [...]string{ByHeader: "header:" + s.id.Header, ByKey: "key", ByContent: "content"}[s.id.By]
 	}
 	s.lack.Why = identity.Empty
-	if s.id.By == ByHeader && what == nil {
+	switch {
+	case found:
+		s.lack.Why = identity.TooLarge
+	case s.id.By == ByHeader && what == nil:
 		s.lack.Why = identity.Missing
 	}
 	return nil, false, nil

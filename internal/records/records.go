@@ -4,7 +4,6 @@
 package records
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -21,6 +20,8 @@ import (
 // Batch is a decoded record batch of magic 2.
 type Batch struct {
 	header  wire.BatchHeader
+	encoded []byte // what follows the header
+	room    *room  // where the decompressed records are counted; nil if nowhere
 	records []record
 	deltas  []int64 // the offset of each record in the batch; nil unless compaction has removed some
 	// noCounters is set once ReadKeys has found that Counters has nothing to report.
@@ -44,65 +45,104 @@ const MaxRecords = 1 << 18
 // attributes, timestamp, offset, key, value and count of headers.
 const minRecord = 7
 
-// Decode reads the records of one batch, with any codec. The result refers to b. Decode
-// fails if there are more than 262,144 records, or if they take more than 32 MiB after
-// decompression.
-func Decode(b []byte) (*Batch, error) {
+// maxRecordHead is the most that a record has before its content: its length, attributes, timestamp and offset.
+const maxRecordHead = 5 + 1 + 10 + 3
+
+// Open reads the records of one batch, with any codec. The result refers to b. Open fails if there
+// are more than 262,144 records, or if they take more than 32 MiB after decompression.
+//
+// The caller must call Release. Other batches may wait for the memory, so until then it must not wait
+// for the network, and must not open or decode another batch.
+func Open(b []byte) (*Batch, error) {
 	h, problem := wire.PeekBatch(b)
 	if problem != wire.BatchOK {
 		return nil, fmt.Errorf("the records are %v", problem)
 	}
-	return readRecords(h, b)
+	return open(h, b)
 }
 
-// DecodeStored decodes a batch from a log. whole is false if compaction has removed some
+// OpenStored opens a batch from a log. whole is false if compaction has removed some
 // of its records. Then the index of a record does not tell its offset.
-func DecodeStored(b []byte) (batch *Batch, whole bool, err error) {
+func OpenStored(b []byte) (batch *Batch, whole bool, err error) {
 	switch h, problem := wire.PeekBatch(b); {
 	case problem != wire.BatchBadCount:
-		batch, err = Decode(b)
+		batch, err = Open(b)
 		whole = true
 	case h.RecordCount > 0:
-		batch, err = readRecords(h, b)
+		batch, err = open(h, b)
 	default:
 		batch = &Batch{header: h}
 	}
 	return batch, whole, err
 }
 
-func readRecords(h wire.BatchHeader, b []byte) (*Batch, error) {
+// Decode is like Open, but the result needs no Release, and its memory is not counted. It is for a
+// caller that drops the batch at once.
+func Decode(b []byte) (*Batch, error) {
+	batch, err := Open(b)
+	batch.leaveRoom()
+	return batch, err
+}
+
+// DecodeStored is to OpenStored as Decode is to Open.
+func DecodeStored(b []byte) (batch *Batch, whole bool, err error) {
+	batch, whole, err = OpenStored(b)
+	batch.leaveRoom()
+	return batch, whole, err
+}
+
+func open(h wire.BatchHeader, b []byte) (*Batch, error) {
 	if h.RecordCount > MaxRecords {
-		return nil, fmt.Errorf("the batch has %d records, more than the limit of %d", h.RecordCount, MaxRecords)
-	}
-	raw := b[wire.BatchHeaderLen:]
-	if codec := kgo.CompressionCodecType(h.Attributes & 7); codec != 0 {
-		inflating <- struct{}{}
-		defer func() { <-inflating }()
-		var err error
-		raw, err = inflate(raw, codec)
-		if err != nil {
-			return nil, fmt.Errorf("the records can't be decompressed: %w", err)
-		}
+		return nil, fmt.Errorf("%w: it has %d records, more than %d", ErrTooLarge, h.RecordCount, MaxRecords)
 	}
 	batch := released.Get().(*Batch)
+	*batch = Batch{header: h, encoded: b[wire.BatchHeaderLen:], records: batch.records}
+	if err := batch.load(); err != nil {
+		batch.Release()
+		return nil, err
+	}
+	return batch, nil
+}
+
+// load decompresses the records, and splits them.
+func (b *Batch) load() (err error) {
+	h, raw := &b.header, b.encoded
+	if codec := kgo.CompressionCodecType(h.Attributes & 7); codec != 0 {
+		raw, b.room, err = inflateInRoom(raw, codec, h.RecordCount)
+		if err != nil {
+			return fmt.Errorf("the records can't be decompressed: %w", err)
+		}
+	}
 	// Don't trust RecordCount for the allocation.
-	*batch = Batch{header: h, records: slices.Grow(batch.records, max(0, min(int(h.RecordCount), len(raw)/minRecord)))}
-	for range h.RecordCount {
+	b.records = slices.Grow(b.records, max(0, min(int(h.RecordCount), len(raw)/minRecord)))
+	for i := range int(h.RecordCount) {
 		length, n := varint(raw)
 		if n <= 0 || length < 0 || length > int64(len(raw)-n) {
-			return nil, fmt.Errorf("the batch claims %d records and ends after %d", h.RecordCount, len(batch.records))
+			return fmt.Errorf("the batch claims %d records and ends after %d", h.RecordCount, i)
 		}
-		i := len(batch.records)
-		batch.records = append(batch.records, record{})
-		if !batch.records[i].parse(raw[n : n+int(length)]) {
-			return nil, fmt.Errorf("record %d can't be read", i)
+		b.records = append(b.records, record{})
+		if !b.records[i].parse(raw[n : n+int(length)]) {
+			return fmt.Errorf("record %d can't be read", i)
 		}
 		if h.RecordCount <= h.LastOffsetDelta {
-			batch.deltas = append(batch.deltas, offsetDelta(raw[n:]))
+			b.deltas = append(b.deltas, offsetDelta(raw[n:]))
 		}
 		raw = raw[n+int(length):]
 	}
-	return batch, nil
+	return nil
+}
+
+// unload drops the decompressed records, so that the batch may wait. load brings them back.
+func (b *Batch) unload() {
+	b.records, b.deltas = nil, nil
+	b.leaveRoom()
+}
+
+func (b *Batch) leaveRoom() {
+	if b != nil {
+		b.room.leave()
+		b.room = nil
+	}
 }
 
 // offsetDelta returns the offset in its batch of a record that can be parsed.
@@ -117,11 +157,12 @@ var released = sync.Pool{New: func() any { return new(Batch) }}
 // maxReleased is the largest number of records whose memory is reused.
 const maxReleased = 1 << 13
 
-// Release lets another batch reuse the memory of b, which may be nil. Calling it is optional.
+// Release lets another batch have the memory of b, which may be nil.
 func (b *Batch) Release() {
+	b.leaveRoom()
 	if b != nil && cap(b.records) <= maxReleased {
 		clear(b.records)
-		b.records = b.records[:0]
+		*b = Batch{records: b.records[:0]}
 		released.Put(b)
 	}
 }
@@ -178,10 +219,11 @@ func (b *Batch) Digests(seed uint64) []stamp.Record {
 // StoredDigests returns a digest for each offset of a batch from a log. A digest is zero if compaction has
 // removed the record.
 func StoredDigests(b []byte, seed uint64) ([]stamp.Record, error) {
-	batch, whole, err := DecodeStored(b)
+	batch, whole, err := OpenStored(b)
 	if err != nil {
 		return nil, err
 	}
+	defer batch.Release()
 	digests, last := batch.Digests(seed), int64(batch.header.LastOffsetDelta)
 	if whole {
 		return digests, nil
@@ -212,15 +254,12 @@ func (b *Batch) Oldest() int64 {
 // them, and some clients set new ones for each attempt. known is false if a batch can't be decoded, as
 // after compaction.
 func Same(a, b []byte) (same, known bool) {
-	one, err := Decode(a)
-	if err != nil {
+	one, known := fingerprintsOf(a)
+	if !known {
 		return false, false
 	}
-	other, err := Decode(b)
-	if err != nil {
-		return false, false
-	}
-	return slices.EqualFunc(one.records, other.records, func(x, y record) bool { return bytes.Equal(x.content, y.content) }), true
+	other, known := fingerprintsOf(b)
+	return known && slices.EqualFunc(one, other, func(x, y fingerprint) bool { return x.content == y.content }), known
 }
 
 // key returns the record key, or nil if it has none.
@@ -234,10 +273,11 @@ func (r *record) key() []byte {
 
 // ForSlot returns the records of a batch that a Fill verdict claims, with the stamp of the verdict's slot.
 func ForSlot(b []byte, v stamp.Verdict) ([]byte, error) {
-	decoded, err := Decode(b)
+	decoded, err := Open(b)
 	if err != nil {
 		return nil, err
 	}
+	defer decoded.Release()
 	some, err := decoded.Subset(func(at int) bool { return v.Claims[at].Copy != nil })
 	if err != nil {
 		return nil, err
@@ -249,12 +289,18 @@ func ForSlot(b []byte, v stamp.Verdict) ([]byte, error) {
 // Subset returns a batch of the records for which keep is true, in the same
 // codec, with no producer id. At least one must be kept.
 func (b *Batch) Subset(keep func(i int) bool) ([]byte, error) {
-	var raw, body []byte
-	count := int32(0)
+	var kept []int32
+	size := 0
 	for i := range b.records {
-		if !keep(i) {
-			continue
+		if keep(i) {
+			kept = append(kept, int32(i))
+			size += len(b.records[i].content) + maxRecordHead
 		}
+	}
+	raw := make([]byte, 0, size)
+	var body []byte
+	count := int32(0)
+	for _, i := range kept {
 		r := &b.records[i]
 		body = append(body[:0], r.attributes)
 		body = binary.AppendVarint(body, r.timestampDelta)

@@ -138,10 +138,11 @@ func (kb *Batch) FirstToWrite(raw []byte) ([]byte, error) {
 
 // subset returns a batch with some records of another. The indexes are in ascending order.
 func subset(raw []byte, indexes []int) ([]byte, error) {
-	decoded, err := records.Decode(raw)
+	decoded, err := records.Open(raw)
 	if err != nil {
 		return nil, err
 	}
+	defer decoded.Release()
 	return decoded.Subset(func(i int) bool {
 		if len(indexes) == 0 || indexes[0] != i {
 			return false

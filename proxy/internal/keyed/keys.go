@@ -43,10 +43,9 @@ type Keys struct {
 	store        KeyStore
 	rules        atomic.Pointer[Rules]
 	rulesChanged atomic.Bool
-	rebuilding   atomic.Bool   // ids are being read from the topics
-	tombstones   sync.Map      // has the id of each topic that has had a tombstone without an id, or an unresolved record
-	schemaWaits  chan struct{} // has an entry for each batch that waits for the registry
-	startedAt    int64         // in milliseconds
+	rebuilding   atomic.Bool // ids are being read from the topics
+	tombstones   sync.Map    // has the id of each topic that has had a tombstone without an id, or an unresolved record
+	startedAt    int64       // in milliseconds
 
 	mu       sync.Mutex
 	journal  *journal.Keys   // nil if ids are not saved in STATE_DIR
@@ -74,14 +73,13 @@ func New(cfg Config) (*Keys, error) {
 		return nil, nil
 	}
 	k := &Keys{
-		Config:      cfg,
-		startedAt:   time.Now().UnixMilli(),
-		schemaWaits: make(chan struct{}, maxSchemaWaits),
-		replays:     replay.NewMemory(minRecordKeys, uint64(time.Now().UnixNano())),
-		order:       keys.NewOrder(),
-		firstRule:   make(map[keys.Producer]*Rule),
-		compacted:   make(map[[16]byte]bool),
-		logEnds:     logEnds{current: make(map[topics.Partition]int64)},
+		Config:    cfg,
+		startedAt: time.Now().UnixMilli(),
+		replays:   replay.NewMemory(minRecordKeys, uint64(time.Now().UnixNano())),
+		order:     keys.NewOrder(),
+		firstRule: make(map[keys.Producer]*Rule),
+		compacted: make(map[[16]byte]bool),
+		logEnds:   logEnds{current: make(map[topics.Partition]int64)},
 	}
 	k.rules.Store(newRules(cfg.Rules, cfg.Window))
 	if cfg.Store != nil {

@@ -30,19 +30,19 @@ type Reading struct {
 }
 
 // Read returns the ids of a client's batch. If it has to wait for the Schema Registry, it calls
-// beforeWait first. Its error is ErrUnreadable or ErrNoSchema.
+// beforeWait first. Its error is ErrUnreadable or ErrNoSchema. The caller must release the result's
+// Batch; see records.Open.
 func (k *Keys) Read(ctx context.Context, raw []byte, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
-	return k.read(ctx, raw, false, rule, id, beforeWait)
+	return read(ctx, raw, false, rule, id, beforeWait)
 }
 
-// ReadStored returns the ids of a batch from the log. Otherwise it is like Read.
+// ReadStored returns the ids of a batch from the log. It is like Read, but the result has no Batch.
 func (k *Keys) ReadStored(ctx context.Context, raw []byte, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
-	return k.read(ctx, raw, true, rule, id, beforeWait)
+	got, err := read(ctx, raw, true, rule, id, beforeWait)
+	got.Batch.Release()
+	got.Batch = nil
+	return got, err
 }
-
-// maxSchemaWaits is how many batches may wait for the registry with their records decompressed. The memory budget
-// has no room for decompressed records. Further batches wait before they are decompressed.
-const maxSchemaWaits = 2
 
 // NoWait is a context that has ended. A read with it uses only the schemas that are known already. It
 // still asks the registry for the others, but does not wait.
@@ -52,27 +52,21 @@ var NoWait = func() context.Context {
 	return ctx
 }()
 
-func (k *Keys) read(ctx context.Context, raw []byte, stored bool, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
+func read(ctx context.Context, raw []byte, stored bool, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
 	got, err := readOnce(NoWait, raw, stored, rule, id)
 	if !errors.Is(err, context.Canceled) {
 		return got, err
 	}
 	beforeWait()
-	select {
-	case k.schemaWaits <- struct{}{}:
-		defer func() { <-k.schemaWaits }()
-		return readOnce(ctx, raw, stored, rule, id)
-	case <-ctx.Done():
-		return Reading{}, fmt.Errorf("%w: %w", ErrNoSchema, ctx.Err())
-	}
+	return readOnce(ctx, raw, stored, rule, id)
 }
 
 func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *records.Identity) (got Reading, err error) {
 	got.Whole = true
 	if stored {
-		got.Batch, got.Whole, err = records.DecodeStored(raw)
+		got.Batch, got.Whole, err = records.OpenStored(raw)
 	} else {
-		got.Batch, err = records.Decode(raw)
+		got.Batch, err = records.Open(raw)
 	}
 	if err != nil {
 		return Reading{}, fmt.Errorf("%w: %w", ErrUnreadable, err)
@@ -84,6 +78,7 @@ func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *reco
 	}
 	got.Keyed, err = got.Batch.ReadKeys(ctx, id)
 	if err != nil {
+		got.Batch.Release()
 		return Reading{}, fmt.Errorf("%w: %w", ErrNoSchema, err)
 	}
 	if rule.RejectConflicts {

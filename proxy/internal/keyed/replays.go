@@ -57,7 +57,7 @@ func (kb *Batch) recordKeysOf(decoded *records.Batch, count int) []keys.Row {
 
 // decodeRecordKeys is recordKeysOf for the client's encoded batch. It returns nil if that can't be read.
 func (kb *Batch) decodeRecordKeys(raw []byte) []keys.Row {
-	decoded, err := records.Decode(raw)
+	decoded, err := records.Open(raw)
 	if err != nil {
 		return nil
 	}

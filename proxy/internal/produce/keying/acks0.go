@@ -215,11 +215,12 @@ func withoutDone(v *step.View, request []byte, batches []*acks0Batch) []byte {
 		if b.done == nil {
 			continue
 		}
-		decoded, err := records.Decode(v.RecordsOf(i))
+		decoded, err := records.Open(v.RecordsOf(i))
 		if err != nil {
 			continue
 		}
 		rest, err := decoded.Subset(func(n int) bool { return !b.done[n] })
+		decoded.Release()
 		if err == nil {
 			shortened.Add(i, rest)
 		}

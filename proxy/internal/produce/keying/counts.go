@@ -159,11 +159,12 @@ func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule
 		rep.skipRule(part, clientInTransaction)
 		return
 	}
-	decoded, err := records.Decode(raw)
+	decoded, err := records.Open(raw)
 	if err != nil {
 		rep.skipRule(part, batchUnreadable)
 		return
 	}
+	defer decoded.Release()
 	topic, topicID := rep.topicOf(part), rep.client.Topics.ID(part.Topic, part.TopicID)
 	identity := rep.cfg.Keys.Identity(rule, topicID)
 	identity.Topic = topic

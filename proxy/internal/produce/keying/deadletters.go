@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
@@ -28,6 +28,11 @@ import (
 var lettersNotWritten = notices.Notice{
 	What:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",
 	Remedy: "see the log for the reason, or run 'oncegate check kafka'",
+}
+
+var letterIsUnfit = notices.Notice{
+	What:   "a repeat can't become a dead letter, so its batch gets a final error",
+	Remedy: "give each header a name, and each message at most 4,096 headers",
 }
 
 // deadLetterOf returns the dead-letter topic of a batch's rule, or "" if it has none.
@@ -53,6 +58,11 @@ func (s *Step) writeLetters(p *step.Request, kb *keyed.Batch, l *letterState) er
 	err = s.awaitDelivery(kb, d, until)
 	if err != nil {
 		s.withdraw(kb)
+	}
+	unfit, isUnfit := errors.AsType[unfitLetter](err)
+	// A client with acks=0 would not learn of the refusal, and Kafka alone would store a valid batch.
+	if isUnfit && !(p.Acks0 && errors.Is(unfit.error, records.ErrTooLarge)) {
+		return ask.Refusal(codeForUnreadable(unfit.error))
 	}
 	return err
 }
@@ -136,27 +146,32 @@ func (l *letterState) due(kb *keyed.Batch) (due []keys.Repeat) {
 	return slices.DeleteFunc(due, func(r keys.Repeat) bool { return l.safe != nil && l.safe[r.Index] || kb.LacksID(r.Index) })
 }
 
-// lettersOf yields the letters for the records of raw that are listed in due.
-func lettersOf(kb *keyed.Batch, raw []byte, due []keys.Repeat) iter.Seq2[*deadletter.Letter, error] {
-	return func(yield func(*deadletter.Letter, error) bool) {
-		decoded, err := records.Decode(raw)
+// lettersOf returns the letters for the records of raw that are listed in due.
+func lettersOf(kb *keyed.Batch, raw []byte, due []keys.Repeat) deadletter.Letters {
+	return func(first int, yield func(*deadletter.Letter) bool) error {
+		decoded, err := records.Open(raw)
 		if err != nil {
-			yield(nil, err)
-			return
+			return err
 		}
 		defer decoded.Release()
 		l := deadletter.Letter{Topic: kb.Topic, Partition: kb.Producer.Partition, Rule: kb.Rule.Name().String()}
-		for _, r := range due {
-			if !decoded.Record(r.Index, &l.Record) {
-				err = errors.New("a message's headers are damaged, or too many")
+		for _, r := range due[first:] {
+			if err := decoded.CheckHeaders(r.Index); err != nil {
+				return unfitLetter{err}
 			}
+			decoded.Record(r.Index, &l.Record)
 			l.FirstPartition, l.FirstOffset, l.Differs = r.Original.Partition, r.Original.Offset, r.Conflicts
-			if !yield(&l, err) {
-				return
+			if !yield(&l) {
+				break
 			}
 		}
+		return nil
 	}
 }
+
+// unfitLetter is the error for a record that can never become a letter. Such a record must not reach the
+// dead-letter topic's producer: the broker would refuse other clients' letters with it.
+type unfitLetter struct{ error }
 
 // lettersTimeout returns how long a request may wait for its letters.
 func (s *Step) lettersTimeout(p *step.Request) time.Duration {
@@ -182,6 +197,10 @@ func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time
 		err = ctx.Err()
 	}
 	if err == nil || s.client.Ctx.Err() != nil {
+		return err
+	}
+	if _, isUnfit := errors.AsType[unfitLetter](err); isUnfit {
+		s.report.noticeBatch(kb, letterIsUnfit)
 		return err
 	}
 	n := lettersNotWritten

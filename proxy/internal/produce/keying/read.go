@@ -45,6 +45,13 @@ func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (
 		p.Batches[i].RespondLocally(step.Failure(wire.CorruptMessage))
 		return nil, nil
 	}
+	compacted := false
+	if rule != withoutIDs { // ask now, since an open batch must not wait
+		compacted, _, err = s.policyOf(kb)
+		if err != nil {
+			return nil, err
+		}
+	}
 	got, err := s.cfg.Keys.Read(s.client.Ctx, raw, rule, &kb.Identity, s.flush)
 	if err != nil && !errors.Is(err, keyed.ErrUnreadable) {
 		return nil, err
@@ -57,6 +64,10 @@ func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (
 		}
 	}
 	if err != nil {
+		if rule.RejectMissing || rule.RejectConflicts {
+			s.rejectUnreadable(p, kb, err)
+			return nil, nil
+		}
 		if part.Batch.ProducerID < 0 {
 			s.report.skipRule(part, batchUnreadable)
 			return nil, nil // the batch is too large, or the broker will refuse it
@@ -90,9 +101,7 @@ func (s *Step) readIDs(p *step.Request, i int, topic string, rule *keyed.Rule) (
 	if rule == withoutIDs {
 		return kb, nil
 	}
-	if err := s.readRecordKeys(kb, &got); err != nil {
-		return nil, err
-	}
+	s.readRecordKeys(kb, &got, compacted)
 	kb.RetryCounters = decoded.Counters(&kb.Identity)
 	s.report.noteLacking(p, kb, got.Lacking)
 	if !hasIDs && part.Batch.ProducerID < 0 {

@@ -2,6 +2,7 @@ package keying
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
 )
@@ -44,6 +46,29 @@ func (s *Step) rejectConflicts(p *step.Request, kb *keyed.Batch) {
 	s.reject(p, kb, len(conflicts), func(n int) (int, string) {
 		return conflicts[n], "its id is known with another record key or value (conflict=reject)"
 	})
+}
+
+var unreadableRejected = notices.Notice{
+	What:   "a batch is refused because it is too large to read or damaged, so its rule's reject option can't be applied",
+	Remedy: batchUnreadable.Remedy,
+}
+
+// rejectUnreadable rejects a batch whose records can't be checked.
+func (s *Step) rejectUnreadable(p *step.Request, kb *keyed.Batch, cause error) {
+	s.report.noticeRule(&s.view.Partitions[kb.Index], unreadableRejected)
+	resp := step.Failure(codeForUnreadable(cause))
+	if p.Acks0 {
+		resp.Details = rejectedByRule
+	}
+	p.Batches[kb.Index].RespondLocally(resp)
+}
+
+// codeForUnreadable returns the final error for records that can't be read.
+func codeForUnreadable(cause error) int16 {
+	if errors.Is(cause, records.ErrTooLarge) {
+		return wire.MessageTooLarge // some clients then split the batch
+	}
+	return wire.InvalidRecord
 }
 
 // maxExplained is how many records of a batch get an error message. Without a limit, a small request could get a

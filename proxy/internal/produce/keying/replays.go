@@ -19,11 +19,7 @@ import (
 // all as tombstones. On a compacted topic, that is any value. On other topics, it is only a value that is sent
 // again: the repeats after it are then part of the same retry. A value that is older than this process may have been
 // sent before, so it counts, too.
-func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading) error {
-	compacted, _, err := s.policyOf(kb)
-	if err != nil {
-		return err
-	}
+func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading, compacted bool) {
 	found := got.Keyed
 	found.Lacking = slices.Clone(found.Lacking)
 	var r identity.Record
@@ -43,7 +39,6 @@ func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading) error {
 	}
 	kb.Compacted = compacted && !kb.Identity.OnCompacted // with that option, no record key has two values
 	kb.ReadRecordKeys(s.cfg.Keys, &found, got.Batch)
-	return nil
 }
 
 // markReplays finds the repeats in a batch that must be stored again, and tells the user why.
