@@ -32,9 +32,9 @@ the topic that the rule names with dead-letter=, and writes them to their own pa
 with its id, so you can run the command again. Name Kafka's brokers, not an Oncegate. TLS and
 the login have the same settings as in the proxy.
 
-Exit code 0: done; 1: done, but some were not put back that may be missing: they may be older
-than their record key's value in a compacted topic, or --by is the identity of the rule that
-left them out; 2: it could not run, or did not finish.
+Exit code 0: done; 1: done, but some were not put back that may be missing: their partition is
+missing, they may be older than their record key's value in a compacted topic, or --by is the
+identity of the rule that left them out; 2: it could not run, or did not finish.
 
 `
 
@@ -76,7 +76,7 @@ func runRestore(ctx context.Context, args []string, stdout, stderr io.Writer) in
 	}
 	f.printDoubts(stdout, result)
 	f.printCounts(stdout, result)
-	if result.Outdated+result.Undecided > 0 {
+	if result.Outdated+result.Undecided+result.Misplaced > 0 {
 		return restoreUnsure
 	}
 	return restoreDone
@@ -246,5 +246,6 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 	line("of these without an id, which another run would put back again", r.WithoutID)
 	line("skipped, since their id is stored", r.Known)
 	line("skipped, since the topic is compacted and their record key may have a later message", r.Outdated)
+	line("skipped, since "+f.topic+" does not have their partition", r.Misplaced)
 	line("other messages in "+f.deadLetter, r.Foreign)
 }

@@ -37,6 +37,7 @@ type Result struct {
 	Different int // those of Known that equal no message in the topic
 	Undecided int // those of Different that a rule with the job's own identity has left out
 	Outdated  int // the topic is compacted, and their record key may have a later message
+	Misplaced int // they name a partition that the topic does not have
 	Foreign   int // they belong to other topics, or Oncegate has not written them
 
 	Deleted int64 // Kafka has deleted them from the dead-letter topic; they may have belonged to any topic
@@ -66,6 +67,10 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		return nil
 	}
 	foreign, err := j.eachLetter(ctx, func(l *deadletter.Letter, m message) error {
+		if !j.hasPartition(l) {
+			current.Misplaced++
+			return nil
+		}
 		switch c.choose(m) {
 		case known:
 			current.Known++
@@ -108,7 +113,10 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 // survey tells c which of the letters' ids and record keys the topic has.
 func (j *Job) survey(ctx context.Context, c *chooser) error {
 	letters, withID := 0, 0
-	_, err := j.eachLetter(ctx, func(_ *deadletter.Letter, m message) error {
+	_, err := j.eachLetter(ctx, func(l *deadletter.Letter, m message) error {
+		if !j.hasPartition(l) {
+			return nil
+		}
 		c.expect(m)
 		letters++
 		if m.hasID() {
@@ -169,9 +177,6 @@ func (j *Job) eachLetter(ctx context.Context, f func(*deadletter.Letter, message
 				foreign++
 				continue
 			}
-			if l.Partition < 0 || int(l.Partition) >= len(j.Topic.Ranges) {
-				return foreign, fmt.Errorf("the dead letter at %v belongs to partition %d, which %s does not have", b.Entries[i].Place(), l.Partition, l.Topic)
-			}
 			letters = append(letters, l)
 			all = append(all, l.Record)
 			j.noteRule(l.Rule)
@@ -192,6 +197,11 @@ func (j *Job) eachLetter(ctx context.Context, f func(*deadletter.Letter, message
 		}
 	}
 	return foreign, ctx.Err()
+}
+
+// hasPartition reports whether the topic has a letter's partition.
+func (j *Job) hasPartition(l *deadletter.Letter) bool {
+	return l.Partition >= 0 && int(l.Partition) < len(j.Topic.Ranges)
 }
 
 // noteRule adds a letter's rule to those whose ids are read. They matter only on a compacted topic.
