@@ -29,9 +29,18 @@ type avroType struct {
 
 type avroField struct {
 	name     string
-	aliases  []string // but not the names of other fields
+	aliases  []string // sorted; without the names of other fields
 	optional bool     // its default is null
 	of       *avroType
+}
+
+// isCalled reports whether the field has this name or alias.
+func (f *avroField) isCalled(name string) bool {
+	if f.name == name || f.aliases == nil {
+		return f.name == name
+	}
+	_, found := slices.BinarySearch(f.aliases, name)
+	return found
 }
 
 type avroKind uint8
@@ -54,6 +63,14 @@ const (
 )
 
 var avroWords = [...]string{"null", "boolean", "int", "long", "float", "double", "string", "bytes", "fixed", "enum", "record", "map", "array", "union"}
+
+// plainTypes are the primitive types without a logical type. All schemas share them.
+var plainTypes = func() (all [avroBytes + 1]avroType) {
+	for kind := range all {
+		all[kind] = avroType{kind: avroKind(kind), name: avroWords[kind]}
+	}
+	return all
+}()
 
 // family is equal for kinds whose values may look the same in an id.
 func (k avroKind) family() avroKind {
@@ -91,6 +108,8 @@ func (c *avroCompiler) add(text string) (*avroType, error) {
 	return c.compile(schema.Root(), "")
 }
 
+var writerProperties = []string{"type", "name", "namespace", "fields", "symbols", "items", "values", "size"}
+
 // forWriter strips a schema down to what says how a value is written. The library refuses a wrong
 // default, alias or order, but registries don't. What an id needs from the stripped parts goes into
 // the property "hints", which the library ignores.
@@ -101,19 +120,24 @@ func forWriter(tree any) any {
 			tree[i] = forWriter(tree[i])
 		}
 	case map[string]any:
-		fallback, hasDefault := tree["default"]
-		kept := map[string]any{"hints": map[string]any{
-			"optional":    hasDefault && fallback == nil,
-			"aliases":     tree["aliases"],
-			"logicalType": tree["logicalType"],
-			"scale":       tree["scale"],
-		}}
-		for _, name := range []string{"type", "name", "namespace", "fields", "symbols", "items", "values", "size"} {
-			if inner := tree[name]; inner != nil {
-				kept[name] = forWriter(inner)
+		hints := make(map[string]any)
+		for name, inner := range tree {
+			switch {
+			case inner == nil:
+				if name == "default" {
+					hints["optional"] = true
+				}
+			case slices.Contains(writerProperties, name):
+				tree[name] = forWriter(inner)
+				continue
+			case name == "aliases", name == "logicalType", name == "scale":
+				hints[name] = inner
 			}
+			delete(tree, name)
 		}
-		return kept
+		if len(hints) > 0 {
+			tree["hints"] = hints
+		}
 	}
 	return tree
 }
@@ -132,6 +156,9 @@ func (c *avroCompiler) compile(n *avro.SchemaNode, namespace string) (t *avroTyp
 	kind := slices.Index(avroWords[:], n.Type)
 	if n.Type == "error" && n.Name != "" {
 		kind = int(avroRecord)
+	}
+	if 0 <= kind && kind < len(plainTypes) && n.Props["hints"] == nil {
+		return &plainTypes[kind], nil
 	}
 	t = &avroType{kind: avroKind(kind), name: n.Type, symbols: n.Symbols, size: n.Size}
 	isNamed := avroFixed <= t.kind && t.kind <= avroRecord
@@ -218,6 +245,7 @@ func (c *avroCompiler) record(t *avroType, n *avro.SchemaNode, namespace string)
 				aliases = append(aliases, name)
 			}
 		}
+		slices.Sort(aliases)
 		t.fields = append(t.fields, avroField{f.Name, aliases, hint[bool](f.Props, "optional"), inner})
 	}
 	return nil

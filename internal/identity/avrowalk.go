@@ -3,7 +3,6 @@ package identity
 import (
 	"encoding/binary"
 	"math"
-	"slices"
 )
 
 // A value may hold at most itemsPerByte items for each of its bytes, plus spareItems. Null takes no
@@ -86,7 +85,7 @@ func (w *avroWalker) walk(t *avroType, depth int, on set) {
 		for i := 0; i < len(t.fields) && w.why == Found; i++ {
 			var next set
 			for rest := on; rest != 0; rest &= rest - 1 {
-				if f, name := &t.fields[i], w.paths[rest.first()][depth].name; f.name == name || slices.Contains(f.aliases, name) {
+				if t.fields[i].isCalled(w.paths[rest.first()][depth].name) {
 					next |= 1 << rest.first()
 				}
 			}

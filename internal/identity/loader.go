@@ -16,7 +16,7 @@ import (
 type loaded struct {
 	schema *avroType // nil if there is none
 	why    Why       // why there is none
-	bytes  int       // the size of its texts; 0 if the schema may still be registered
+	bytes  int       // its memory; 0 if the schema may still be registered
 	digest digest    // of its texts
 	reach  reach     // only for a schema in reserve
 }
@@ -52,20 +52,22 @@ type loader struct {
 	compiler avroCompiler
 	seen     map[reference]bool   // without their names
 	followed map[string]reference // by their names
-	bytes    int                  // of the texts
+	size     schemaSize
+	turn     *largeTurn
 	digest   digest
 
 	backward    bool // it follows a schema's last reference first
 	twoVersions bool // it has skipped a second version of a type
 }
 
-func newLoader(s *server) *loader {
-	return &loader{server: s, seen: make(map[reference]bool), followed: make(map[string]reference)}
+func newLoader(s *server, turn *largeTurn) *loader {
+	return &loader{server: s, turn: turn, seen: make(map[reference]bool), followed: make(map[string]reference)}
 }
 
 // loadFrom requests a schema from a server. An error means that the server gave no usable response.
-func loadFrom(ctx context.Context, s *server, id schemaID) (loaded, error) {
-	l := newLoader(s)
+func loadFrom(ctx context.Context, s *server, id schemaID, largeTurns chan struct{}) (loaded, error) {
+	l := newLoader(s, &largeTurn{turns: largeTurns})
+	defer l.turn.end()
 	schema, err := l.byID(ctx, id)
 	var topics reach
 	if id.kind == inReserve && err == nil {
@@ -79,9 +81,9 @@ func loadFrom(ctx context.Context, s *server, id schemaID) (loaded, error) {
 	case id.kind != byNumber && isPermanent(err):
 		return loaded{why: RefusedID}, nil
 	case errors.Is(err, errUnusable), errors.Is(err, errTooLong):
-		return loaded{why: UnusableSchema, bytes: max(1, l.bytes)}, nil
+		return loaded{why: UnusableSchema, bytes: max(1, l.size.bytes())}, nil
 	}
-	return loaded{schema: schema, bytes: l.bytes, digest: l.digest, reach: topics}, err
+	return loaded{schema: schema, bytes: min(l.size.bytes(), maxCachedBytes-entryBytes), digest: l.digest, reach: topics}, err
 }
 
 func (l *loader) byID(ctx context.Context, id schemaID) (*avroType, error) {
@@ -185,12 +187,13 @@ func (l *loader) whole(ctx context.Context, schema *schemaResponse, path string,
 	if err != nil && refusalIn(err).status == 0 {
 		return nil, err
 	}
-	if t, err := new(avroCompiler).add(resolved.Text); err == nil {
-		l.bytes = len(resolved.Text)
-		l.digest = l.digest.with(resolved.Text)
+	alone := newLoader(l.server, l.turn)
+	t, err := alone.add(ctx, &schemaResponse{Text: resolved.Text})
+	if err == nil {
+		l.size, l.digest = alone.size, alone.digest
 		return l.withRival(ctx, t, schema)
 	}
-	t, err := l.add(ctx, schema) // not every registry can do that
+	t, err = l.add(ctx, schema) // not every registry can do that
 	if err != nil || !l.twoVersions {
 		return t, err
 	}
@@ -201,7 +204,7 @@ func (l *loader) whole(ctx context.Context, schema *schemaResponse, path string,
 // first version, as in Confluent's registry and its Java serializer. The rival has the last
 // version, as in Confluent's Python serializer.
 func (l *loader) withRival(ctx context.Context, t *avroType, schema *schemaResponse) (*avroType, error) {
-	other := newLoader(l.server)
+	other := newLoader(l.server, l.turn)
 	other.backward = true
 	rival, err := other.add(ctx, schema)
 	switch {
@@ -212,7 +215,7 @@ func (l *loader) withRival(ctx context.Context, t *avroType, schema *schemaRespo
 	case !other.twoVersions:
 		return t, nil
 	}
-	l.bytes += other.bytes
+	l.size = schemaSize{l.size.text + other.size.text, l.size.objects + other.size.objects, l.size.values + other.size.values}
 	l.digest = l.digest.with(string(other.digest[:]))
 	both := *t
 	both.rival = rival
@@ -221,9 +224,12 @@ func (l *loader) withRival(ctx context.Context, t *avroType, schema *schemaRespo
 
 // add compiles a schema, after those that it refers to.
 func (l *loader) add(ctx context.Context, schema *schemaResponse) (*avroType, error) {
-	l.bytes += len(schema.Text)
-	if l.bytes > maxSchemaBytes || !schema.isAvro() {
+	l.size.add(schema.Text)
+	if l.size.isTooLarge() || !schema.isAvro() {
 		return nil, errUnusable
+	}
+	if err := l.turn.takeFor(ctx, &l.size); err != nil {
+		return nil, err
 	}
 	references := slices.All(schema.References)
 	if l.backward {

@@ -31,7 +31,7 @@ type RegistryConfig struct {
 const (
 	maxSchemaBytes = 4 << 20  // of one response, and of a schema with its references
 	maxReferences  = 100      // of one schema, indirect ones included
-	maxCachedBytes = 16 << 20 // counted by the schemas' texts, each once
+	maxCachedBytes = 16 << 20 // each schema counts once; see schemaSize
 	maxOtherBytes  = 1 << 20  // for the results without a schema
 	entryBytes     = 1024     // the minimum size that an entry counts for
 	maxRequests    = 8        // at a time
@@ -46,12 +46,13 @@ const (
 
 // Registry gets Avro schemas from a Schema Registry, and keeps them. Goroutines may share it.
 type Registry struct {
-	servers   []*server
-	transport *http.Transport
-	timeout   time.Duration
-	requests  chan struct{}
-	ctx       context.Context // ends with Close
-	cancel    context.CancelFunc
+	servers    []*server
+	transport  *http.Transport
+	timeout    time.Duration
+	requests   chan struct{}
+	largeTurns chan struct{}   // see largeTurn
+	ctx        context.Context // ends with Close
+	cancel     context.CancelFunc
 
 	falsePrefixes idCounts // see compareWithPrefix
 
@@ -97,12 +98,13 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 	timeout := cmp.Or(cfg.Timeout, 5*time.Second)
 	cfg.TLS = certificateOnlyFor(cfg.URLs, cfg.TLS)
 	r := &Registry{
-		transport: newTransport(cfg.TLS, timeout),
-		timeout:   timeout,
-		requests:  make(chan struct{}, maxRequests),
-		queues:    make(queues),
-		entries:   make(map[schemaID]*entry),
-		shared:    make(map[digest]*sharedSchema),
+		transport:  newTransport(cfg.TLS, timeout),
+		timeout:    timeout,
+		requests:   make(chan struct{}, maxRequests),
+		largeTurns: make(chan struct{}, 1),
+		queues:     make(queues),
+		entries:    make(map[schemaID]*entry),
+		shared:     make(map[digest]*sharedSchema),
 	}
 	for _, text := range cfg.URLs {
 		s, err := newServer(text, newProxied(r.transport, &cfg), cfg.authorize)
@@ -216,7 +218,7 @@ func (r *Registry) load(id schemaID, q *queue) (got loaded, err error) {
 		}
 	}
 	err = r.request(r.ctx, func(ctx context.Context, s *server) (err error) {
-		got, err = loadFrom(ctx, s, id)
+		got, err = loadFrom(ctx, s, id, r.largeTurns)
 		return err
 	})
 	return got, err
