@@ -33,6 +33,8 @@ type Table struct {
 	// Between two changes a name has one handle, and so has an id. It is read without mu.
 	changes atomic.Uint64
 	held    int // the memory of all topics, in bytes
+	// invented is the memory of the topics that Handle has added since forgetInvented.
+	invented int
 
 	logs [16]logShard // see WithLog
 
@@ -56,11 +58,13 @@ type topicID struct {
 	name   string // "" while unknown
 }
 
-// Clients can name topics that don't exist. When all topics together take more than maxTableBytes, the
-// table forgets them all. The brokers are then asked again.
+// Clients can name topics that don't exist. So the topics that no broker has described are forgotten
+// after maxInventedBytes of them. When all topics together take more than maxTableBytes, the table forgets
+// them all. The brokers are then asked again.
 const (
-	maxTableBytes = 64 << 20
-	topicBytes    = 128 // a topic's share of the maps, without its name
+	maxTableBytes    = 64 << 20
+	maxInventedBytes = 4 << 20
+	topicBytes       = 128 // a topic's share of the maps, without its name
 )
 
 // handles numbers the topics of all clusters, so that no two topics ever share a handle.
@@ -123,6 +127,10 @@ func (t *Table) Handle(name []byte, id [16]byte) uint32 {
 	if h != 0 {
 		return h
 	}
+	if t.invented > maxInventedBytes {
+		t.forgetInvented()
+	}
+	t.invented += topicBytes + len(name)
 	if len(name) > 0 {
 		text := string(name)
 		h = t.newHandle(len(text))
@@ -133,6 +141,23 @@ func (t *Table) Handle(name []byte, id [16]byte) uint32 {
 		t.byID[id] = topicID{handle: h}
 	}
 	return h
+}
+
+// forgetInvented drops the topics of which only a name or only an id is known. The caller holds mu.
+func (t *Table) forgetInvented() {
+	t.invented = 0
+	for name, known := range t.byName {
+		if known.id == [16]byte{} {
+			delete(t.byName, name)
+			t.drop(known.handle, len(name))
+		}
+	}
+	for id, known := range t.byID {
+		if known.name == "" {
+			delete(t.byID, id)
+			t.drop(known.handle, 0)
+		}
+	}
 }
 
 // find does the work of Known. The caller holds mu.

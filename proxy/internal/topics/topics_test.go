@@ -58,3 +58,18 @@ func TestInventedTopics(t *testing.T) {
 		t.Errorf("%d topics of %d bytes are held, %d handles", len(table.byName), table.held, len(table.live))
 	}
 }
+
+// Invented topics must not cost real ones their handles, and with them their windows and receipts.
+func TestInventedTopicsDisplaceNoRealOne(t *testing.T) {
+	table := New()
+	table.Learn("orders", [16]byte{1})
+	handle := table.Known([]byte("orders"), [16]byte{})
+	name := make([]byte, 249)
+	for i := range 200_000 {
+		binary.BigEndian.PutUint32(name, uint32(i))
+		table.Handle(name, [16]byte{})
+	}
+	if table.Known([]byte("orders"), [16]byte{}) != handle || table.held > 2*maxInventedBytes {
+		t.Errorf("the real topic is forgotten, or %d bytes are too many", table.held)
+	}
+}
