@@ -235,7 +235,7 @@ func (p *Proxy) relayConfig() *relay.Config {
 		Stamp:          c.Stamp,
 		RaiseAcks:      c.RaiseAcks,
 		RaiseAcks0:     c.RaiseAcks0,
-		MemoryBudget:   c.MemoryBudget,
+		MemoryBudget:   max(c.MemoryBudget, int64(c.MaxFrame)), // a request may exceed the budget
 		Windows:        p.windows,
 		Receipts:       p.receipts,
 		Keys:           p.keys,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // Budget is the memory for requests in flight, in bytes.
@@ -13,10 +14,13 @@ import (
 // part could then wait for each other for ever. So one of them at a time is favoured: it may exceed the
 // budget. The budget is exceeded by one frame at most, as in Kafka's SimpleMemoryPool.
 //
+// A request that needs more than the whole budget gets its memory when no other request has any.
+//
 // The last quarter is reserved for machines that use less than half of the budget. If another machine's
 // large frames have taken part of that quarter, the budget grows by that part.
 type Budget struct {
-	size int64
+	size  int64
+	spare atomic.Int64 // the used part of the spare memory; see TrySpare
 
 	mu       sync.Mutex
 	used     int64
@@ -73,6 +77,21 @@ func (b *Budget) TryWithin(n, limit int64, share *Share) bool {
 	b.use(n, share)
 	return true
 }
+
+// The spare memory comes on top of the budget, and has 1/spareShare of its size.
+const spareShare = 16
+
+// TrySpare takes n bytes of the spare memory if they are free. Nobody waits for that memory.
+func (b *Budget) TrySpare(n int64) bool {
+	if b.spare.Add(n) <= b.size/spareShare {
+		return true
+	}
+	b.ReleaseSpare(n)
+	return false
+}
+
+// ReleaseSpare gives n bytes of the spare memory back.
+func (b *Budget) ReleaseSpare(n int64) { b.spare.Add(-n) }
 
 // isGreedy reports whether n more bytes for one machine would take memory that is reserved for
 // others. A machine that uses no memory may take a frame of any size. The caller holds mu.
@@ -166,7 +185,8 @@ func (b *Budget) grant() {
 
 // tryServe gives a waiter its memory if it can, and reports whether it did. The caller holds mu.
 func (b *Budget) tryServe(w *waiter) bool {
-	if b.used-b.excess+w.need > b.size || b.isGreedy(w.need, w.share) {
+	fits := b.used == 0 || b.used-b.excess+w.need <= b.size
+	if !fits || b.isGreedy(w.need, w.share) {
 		// Only the favoured frame may exceed the budget.
 		if w.holder == nil {
 			return false

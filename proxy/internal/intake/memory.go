@@ -22,7 +22,14 @@ type Reader struct {
 	Waits  *atomic.Uint64
 
 	taking bool // the current frame has waited for more memory; see Done
+
+	held  atomic.Int64 // all the memory that the client has
+	spare atomic.Int64 // the part of it that is spare memory
 }
+
+// A client that has no more than modestBytes in flight does not wait behind those that have used up the
+// budget. It gets spare memory.
+const modestBytes = 64 << 10
 
 // A frame may hold up to stepUp times as much memory as the bytes of it that have arrived.
 const stepUp = 8
@@ -38,8 +45,7 @@ func (r *Reader) TakeInSteps(size int64) (cost int64, err error) {
 	if err := r.Frames.Need(frame.MinChunk); err != nil {
 		return 0, err
 	}
-	memory := r.Budget
-	if size <= memory.Size()/smallShare && memory.TryWithin(size, memory.Size()/2, r.Share) {
+	if size <= r.Budget.Size()/smallShare && r.TakeIfPlenty(size) {
 		return size, nil
 	}
 	for arrived := int64(frame.MinChunk); cost < size; arrived = cost {
@@ -64,7 +70,8 @@ func (r *Reader) TakeInSteps(size int64) (cost int64, err error) {
 // client, which slows the client down. more is set if the current frame holds some memory
 // already.
 func (r *Reader) Take(n int64, more bool) error {
-	if r.Budget.TryAcquire(n, r.Share) {
+	if r.Budget.TryAcquire(n, r.Share) || r.takeSpare(n) {
+		r.held.Add(n)
 		return nil
 	}
 	r.Flush()
@@ -77,12 +84,29 @@ func (r *Reader) Take(n int64, more bool) error {
 	began := time.Now()
 	err := r.Budget.Acquire(r.Ctx, n, r.Share, holder)
 	r.Frames.Excuse(time.Since(began))
+	if err == nil {
+		r.held.Add(n)
+	}
 	return err
+}
+
+func (r *Reader) takeSpare(n int64) bool {
+	if r.held.Load()+n > modestBytes || !r.Budget.TrySpare(n) {
+		return false
+	}
+	r.spare.Add(n)
+	return true
 }
 
 // TakeIfPlenty takes n bytes without waiting, if half of the budget stays free. It reports whether it
 // did.
-func (r *Reader) TakeIfPlenty(n int64) bool { return r.Budget.TryWithin(n, r.Budget.Size()/2, r.Share) }
+func (r *Reader) TakeIfPlenty(n int64) bool {
+	if !r.Budget.TryWithin(n, r.Budget.Size()/2, r.Share) {
+		return false
+	}
+	r.held.Add(n)
+	return true
+}
 
 // Done tells the budget that the current frame needs no more memory. Until then, it may be the one
 // frame that is allowed to exceed the budget.
@@ -93,5 +117,14 @@ func (r *Reader) Done() {
 	}
 }
 
-// Release gives memory back.
-func (r *Reader) Release(cost int64) { r.Budget.Release(cost, r.Share) }
+// Release gives memory back, spare memory first.
+func (r *Reader) Release(cost int64) {
+	r.held.Add(-cost)
+	for spare := r.spare.Load(); spare > 0 && cost > 0; spare = r.spare.Load() {
+		if n := min(spare, cost); r.spare.CompareAndSwap(spare, spare-n) {
+			r.Budget.ReleaseSpare(n)
+			cost -= n
+		}
+	}
+	r.Budget.Release(cost, r.Share)
+}
