@@ -30,22 +30,29 @@ func (w *window) restore(s Snapshot) {
 // seconds.
 const maxRetryDelay = 10
 
+// maxRefused is how many idle windows with a refused first batch one call of Sweep keeps. Any client can
+// make such windows, even without the right to write.
+const maxRefused = 256
+
 // Sweep removes windows that were last used before the given time. It passes their snapshots
 // to Demote, and returns how many it removed. Each call looks at no more than limit windows,
 // and at different ones each time.
 //
 // A window stays while its producer's first batch is in flight. After that batch was refused or
-// held back, it stays until its client has had the time to send it again. Losing any other
-// window is harmless: its retries are then forwarded.
+// held back, it stays until its client has had the time to send it again, unless there are
+// hundreds of such windows. Losing any other window is harmless: its retries are then forwarded.
 func (t *Table) Sweep(before uint32, limit int) int {
-	swept := 0
+	swept, refused := 0, 0
 	for key, w := range t.windows { // Go begins at a random window
 		limit--
 		if limit < 0 {
 			break
 		}
-		isStarting := w.start != nil && (len(w.start.inFlight) > 0 || w.used+maxRetryDelay >= before)
-		if w.used >= before || isStarting {
+		if w.used >= before || w.start != nil && len(w.start.inFlight) > 0 {
+			continue
+		}
+		if w.start != nil && w.used+maxRetryDelay >= before && refused < maxRefused {
+			refused++
 			continue
 		}
 		if w.n > 0 && t.opts.Demote != nil {
