@@ -53,7 +53,7 @@ func (r *Reader) TakeInSteps(size int64) (cost int64, err error) {
 		if size < 2*next {
 			next = size // this saves a copy
 		}
-		err = r.Take(next-cost, cost > 0)
+		err = r.take(next-cost, cost > 0, size <= modestBytes)
 		if err == nil {
 			cost = next
 			err = r.Frames.Need(int(cost))
@@ -69,8 +69,11 @@ func (r *Reader) TakeInSteps(size int64) (cost int64, err error) {
 // Take takes memory from the budget. While there is none, Oncegate does not read from the
 // client, which slows the client down. more is set if the current frame holds some memory
 // already.
-func (r *Reader) Take(n int64, more bool) error {
-	if r.Budget.TryAcquire(n, r.Share) || r.takeSpare(n) {
+func (r *Reader) Take(n int64, more bool) error { return r.take(n, more, true) }
+
+// take is Take. mayBeModest is false for the beginning of a large frame, which gets no spare memory.
+func (r *Reader) take(n int64, more, mayBeModest bool) error {
+	if r.Budget.TryAcquire(n, r.Share) || mayBeModest && r.takeSpare(n) {
 		r.held.Add(n)
 		return nil
 	}
