@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
@@ -29,36 +30,37 @@ var errInflated = fmt.Errorf("%w: its records take more than %d MiB", ErrTooLarg
 
 // inflate decompresses the records of a batch that is to be joined with others.
 func inflate(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	return inflateUpTo(src, codec, mediumBytes)
+	return inflateUpTo(nil, src, codec, mediumBytes)
 }
 
 // inflateUpTo decompresses records. It returns errInflated if they take more than limit bytes.
-// franz-go has a decoder for this, but its size limit can't be changed.
-func inflateUpTo(src []byte, codec kgo.CompressionCodecType, limit int) ([]byte, error) {
+// into is nil, or a buffer that holds so many. franz-go has a decoder for this, but its size limit can't
+// be changed.
+func inflateUpTo(into, src []byte, codec kgo.CompressionCodecType, limit int) ([]byte, error) {
 	switch codec {
 	case kgo.CodecGzip:
 		r, err := gzip.NewReader(bytes.NewReader(src))
 		if err != nil {
 			return nil, err
 		}
-		return readAll(r, limit)
+		return readAll(into, r, limit)
 	case kgo.CodecLz4:
-		return readAll(lz4.NewReader(bytes.NewReader(src)), limit)
+		return readAll(into, lz4.NewReader(bytes.NewReader(src)), limit)
 	case kgo.CodecZstd:
-		return inflateZstd(src, limit)
+		return inflateZstd(into, src, limit)
 	case kgo.CodecSnappy:
-		return inflateSnappy(src, limit)
+		return inflateSnappy(into, src, limit)
 	}
 	return nil, fmt.Errorf("compression codec %d is unknown", codec)
 }
 
 // readAll reads to the end, or to the limit.
-func readAll(r io.Reader, limit int) (out []byte, err error) {
+func readAll(into []byte, r io.Reader, limit int) (out []byte, err error) {
 	r = io.LimitReader(r, int64(limit)+1)
-	if limit < maxInflated {
+	if into == nil {
 		out, err = io.ReadAll(r)
-	} else { // a buffer that grows would take twice as much
-		buf := bytes.NewBuffer(make([]byte, 0, limit+1+bytes.MinRead))
+	} else {
+		buf := bytes.NewBuffer(into[:0])
 		_, err = buf.ReadFrom(r)
 		out = buf.Bytes()
 	}
@@ -70,23 +72,20 @@ func readAll(r io.Reader, limit int) (out []byte, err error) {
 
 // inflateZstd decompresses into a buffer of a fixed size, and starts again if that is too small. A
 // stream decoder would take the memory that the frame's header asks for.
-func inflateZstd(src []byte, limit int) ([]byte, error) {
+func inflateZstd(into, src []byte, limit int) ([]byte, error) {
 	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecodeAllCapLimit(true))
 	if err != nil {
 		return nil, err
 	}
 	defer r.Close()
 	const growth = 8
-	size := max(32<<10, growth*len(src))
-	if limit == maxInflated {
-		size = limit
-	}
-	for ; ; size *= growth {
-		out, err := r.DecodeAll(src, make([]byte, 0, min(size, limit)))
+	for size := max(32<<10, growth*len(src), len(into)); ; size *= growth {
+		size = min(size, limit)
+		out, err := r.DecodeAll(src, slices.Grow(into[:0], size)[:0:size])
 		switch {
 		case !errors.Is(err, zstd.ErrDecoderSizeExceeded):
 			return out, err
-		case size >= limit:
+		case size == limit:
 			return nil, errInflated
 		}
 	}
@@ -96,7 +95,7 @@ func inflateZstd(src []byte, limit int) ([]byte, error) {
 // numbers of four bytes each follow it, and then blocks, each with its length before it.
 var xerial = []byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0}
 
-func inflateSnappy(src []byte, limit int) ([]byte, error) {
+func inflateSnappy(into, src []byte, limit int) ([]byte, error) {
 	size := 0
 	err := eachSnappyBlock(src, func(block []byte) error {
 		n, err := s2.DecodedLen(block)
@@ -109,7 +108,7 @@ func inflateSnappy(src []byte, limit int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := make([]byte, size)
+	out := slices.Grow(into[:0], size)[:size]
 	rest := out
 	return out, eachSnappyBlock(src, func(block []byte) error {
 		decoded, err := s2.Decode(rest, block)

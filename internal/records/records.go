@@ -80,14 +80,14 @@ func OpenStored(b []byte) (batch *Batch, whole bool, err error) {
 // caller that drops the batch at once.
 func Decode(b []byte) (*Batch, error) {
 	batch, err := Open(b)
-	batch.leaveRoom()
+	batch.detach()
 	return batch, err
 }
 
 // DecodeStored is to OpenStored as Decode is to Open.
 func DecodeStored(b []byte) (batch *Batch, whole bool, err error) {
 	batch, whole, err = OpenStored(b)
-	batch.leaveRoom()
+	batch.detach()
 	return batch, whole, err
 }
 
@@ -136,6 +136,14 @@ func (b *Batch) load() (err error) {
 func (b *Batch) unload() {
 	b.records, b.deltas = nil, nil
 	b.leaveRoom()
+}
+
+// detach gives the batch's place back, but keeps its records. b may be nil.
+func (b *Batch) detach() {
+	if b != nil {
+		b.room.leaveWithBuffer()
+		b.room = nil
+	}
 }
 
 func (b *Batch) leaveRoom() {

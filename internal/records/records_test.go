@@ -163,12 +163,12 @@ func TestBombs(t *testing.T) {
 	}
 	// A frame with a false length.
 	lie := binary.AppendUvarint(nil, 1<<31)
-	if _, err := inflateSnappy(append(lie, 0), maxInflated); !errors.Is(err, errInflated) {
+	if _, err := inflateSnappy(nil, append(lie, 0), maxInflated); !errors.Is(err, errInflated) {
 		t.Errorf("snappy: %v", err)
 	}
 	framed := append(append([]byte{}, xerial...), 0, 0, 0, 1, 0, 0, 0, 1)
 	framed = binary.BigEndian.AppendUint32(framed, 1<<31)
-	if _, err := inflateSnappy(framed, maxInflated); !errors.Is(err, errFraming) {
+	if _, err := inflateSnappy(nil, framed, maxInflated); !errors.Is(err, errFraming) {
 		t.Errorf("framed snappy: %v", err)
 	}
 }
@@ -231,7 +231,7 @@ func TestFramedSnappy(t *testing.T) {
 	block = bytes.TrimPrefix(block, xerial)
 	framed := append(append([]byte{}, xerial...), 0, 0, 0, 1, 0, 0, 0, 1)
 	framed = append(binary.BigEndian.AppendUint32(framed, uint32(len(block))), block...)
-	got, err := inflateSnappy(framed, maxInflated)
+	got, err := inflateSnappy(nil, framed, maxInflated)
 	if err != nil || !bytes.Equal(got, raw) {
 		t.Errorf("%x, %v", got, err)
 	}

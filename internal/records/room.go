@@ -1,8 +1,10 @@
 package records
 
 import (
+	"bytes"
 	"errors"
 	"unsafe"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -14,7 +16,13 @@ import (
 type room struct {
 	bytes  int // of each place
 	places chan struct{}
+
+	// buffer is for the one place of the largest room. A buffer that grows would take twice as much. And a
+	// new one for each batch would come before the garbage collector has freed the last.
+	buffer weak.Pointer[largeBuffer]
 }
+
+type largeBuffer [maxInflated + 1 + bytes.MinRead]byte
 
 const (
 	smallBytes  = 5 << 18 // a little more than clients put into a batch by default
@@ -22,9 +30,9 @@ const (
 )
 
 var rooms = [...]room{
-	{smallBytes, make(chan struct{}, 4)},
-	{mediumBytes, make(chan struct{}, 1)},
-	{maxInflated, make(chan struct{}, 1)},
+	{bytes: smallBytes, places: make(chan struct{}, 4)},
+	{bytes: mediumBytes, places: make(chan struct{}, 1)},
+	{bytes: maxInflated, places: make(chan struct{}, 1)},
 }
 
 // inflateInRoom waits for a place, and decompresses count records. Unless it fails, the caller must
@@ -37,8 +45,12 @@ func inflateInRoom(src []byte, codec kgo.CompressionCodecType, count int32) ([]b
 	for i := range rooms {
 		r := &rooms[max(i, smallest)]
 		r.places <- struct{}{}
+		var into []byte
+		if i == len(rooms)-1 {
+			into = r.takeBuffer()
+		}
 		inflating <- struct{}{}
-		raw, err := inflateUpTo(src, codec, rooms[i].bytes)
+		raw, err := inflateUpTo(into, src, codec, rooms[i].bytes)
 		<-inflating
 		if err == nil {
 			return raw, r, nil
@@ -51,7 +63,25 @@ func inflateInRoom(src []byte, codec kgo.CompressionCodecType, count int32) ([]b
 	return nil, nil, errInflated
 }
 
-// leave gives a place back. r may be nil.
+// takeBuffer returns the room's buffer. The caller has the room's only place.
+func (r *room) takeBuffer() []byte {
+	buffer := r.buffer.Value()
+	if buffer == nil {
+		buffer = new(largeBuffer)
+		r.buffer = weak.Make(buffer)
+	}
+	return buffer[:]
+}
+
+// leaveWithBuffer is leave for a batch that goes on using its records.
+func (r *room) leaveWithBuffer() {
+	if r == &rooms[len(rooms)-1] {
+		r.buffer = weak.Pointer[largeBuffer]{}
+	}
+	r.leave()
+}
+
+// leave gives a place back, with its memory. r may be nil.
 func (r *room) leave() {
 	if r != nil {
 		<-r.places

@@ -111,3 +111,20 @@ func TestDigestOfALargeInput(t *testing.T) {
 		}
 	}
 }
+
+// The largest room reuses its buffer, but not that of a batch from Decode.
+func TestDecodedBatchKeepsItsRecords(t *testing.T) {
+	batchOf := func(letter string) []byte {
+		return encode(t, kgo.CodecSnappy, 0, kmsgRecord(0, 0, nil, bytes.Repeat([]byte(letter), mediumBytes+1)))
+	}
+	kept := decode(t, batchOf("a"))
+	next, err := Open(batchOf("b"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer next.Release()
+	var r identity.Record
+	if kept.Record(0, &r); bytes.ContainsRune(r.Value, 'b') {
+		t.Error("another batch has overwritten it")
+	}
+}
