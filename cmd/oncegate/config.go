@@ -70,7 +70,7 @@ func runConfig(ctx context.Context, args []string, stdout, stderr io.Writer) int
 
 // loadWithFiles loads the settings, and reads the files that they name.
 func loadWithFiles() (cfg config.Config, warnings []string, err error) {
-	cfg, warnings, err = config.Load(os.Environ())
+	cfg, warnings, err = loadSettings(os.Environ())
 	if err != nil {
 		return cfg, warnings, err
 	}

@@ -1,10 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"math"
 	"runtime/debug"
+	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/oncegate/oncegate/internal/config"
 )
 
 func TestContainerMemory(t *testing.T) {
@@ -48,5 +52,22 @@ func TestLimitMemory(t *testing.T) {
 	want := int64(1 << 30 / 10 * 9)
 	if got := limitMemory(root); got < want || got > want+10 || debug.SetMemoryLimit(-1) != got {
 		t.Errorf("%d bytes, want %d; the collector has %d", got, want, debug.SetMemoryLimit(-1))
+	}
+}
+
+// What the user has set wins, with a warning if it can't fit.
+func TestFitMemory(t *testing.T) {
+	root := fstest.MapFS{"sys/fs/cgroup/memory/memory.limit_in_bytes": {Data: []byte("536870912\n")}}
+	t.Setenv("GOMEMLIMIT", "")
+	for setting, want := range map[string]string{
+		"":                           "120 []",
+		"MEMORY_BUDGET_BYTES=256MiB": "256 [Oncegate can run out of memory if all its tables fill up: raise the container's memory limit to 759MiB",
+	} {
+		environ := []string{"UPSTREAM_BROKERS=kafka:9092", setting}
+		cfg, _, _ := config.Load(environ)
+		warnings := fitMemory(&cfg, environ, root)
+		if got := fmt.Sprint(int64(cfg.MemoryBudgetBytes>>20), " ", warnings); !strings.HasPrefix(got, want) {
+			t.Errorf("%q: %s", setting, got)
+		}
 	}
 }

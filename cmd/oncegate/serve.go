@@ -27,7 +27,7 @@ import (
 // wrong.
 func runServe(ctx context.Context, environ []string, stderr io.Writer) int {
 	signal.Ignore(syscall.SIGHUP) // until serve listens for it
-	cfg, warnings, err := config.Load(environ)
+	cfg, warnings, err := loadSettings(environ)
 	if err != nil {
 		for _, w := range warnings { // a misspelt variable may be the reason
 			fmt.Fprintf(stderr, "oncegate: %s\n", w)
@@ -255,7 +255,8 @@ func journalConfig(cfg *config.Config, log *zap.Logger) journal.Config {
 		return journal.Config{}
 	}
 	// Requests stay in memory until their responses have arrived. That takes up to an eighth more.
-	return journal.Config{Dir: cfg.StateDir, Size: int64(cfg.MemoryBudgetBytes + cfg.MemoryBudgetBytes/8), Log: log}
+	inFlight := int64(max(cfg.MemoryBudgetBytes, cfg.MaxFrameBytes))
+	return journal.Config{Dir: cfg.StateDir, Size: inFlight + inFlight/8, Log: log}
 }
 
 // openJournal opens the journal. It returns nil if the settings ask for none.

@@ -72,11 +72,11 @@ type Config struct {
 
 	MaxConnections     int           `env:"MAX_CONNECTIONS" envDefault:"10000" min:"1" max:"1000000" doc:"how many client connections may be open at a time; each remote machine gets at most half of them"`
 	MaxFrameBytes      Bytes         `env:"MAX_FRAME_BYTES" envDefault:"100MiB" min:"1024" max:"2147483647" doc:"the largest request that is accepted, like a broker's socket.request.max.bytes"`
-	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, new requests wait; at least MAX_FRAME_BYTES"`
+	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, new requests wait; if set, at least MAX_FRAME_BYTES; the default is [less under a memory limit](performance.md#sizing-a-sidecar)"`
 	FrameTimeout       time.Duration `env:"FRAME_TIMEOUT" envDefault:"30s" doc:"how long a client may take to send a request, also the first one on a new connection"`
 	ConnectionsMaxIdle time.Duration `env:"CONNECTIONS_MAX_IDLE" envDefault:"10m" doc:"how long a client connection may stay idle, like a broker's connections.max.idle.ms"`
 
-	DedupCacheBytes Bytes         `env:"DEDUP_CACHE_BYTES" envDefault:"64MiB" min:"65536" max:"1099511627776" doc:"memory for remembering [idle producers](#idle-producers)"`
+	DedupCacheBytes Bytes         `env:"DEDUP_CACHE_BYTES" envDefault:"64MiB" min:"65536" max:"1099511627776" doc:"memory for remembering [idle producers](#idle-producers); the default is [less under a memory limit](performance.md#sizing-a-sidecar)"`
 	DedupIdle       time.Duration `env:"DEDUP_IDLE" envDefault:"5m" doc:"a producer that has sent nothing for this long counts as idle"`
 	RaiseAcks       Raising       `env:"RAISE_ACKS" envDefault:"on" doc:"sends batches with acks=1 as acks=all, so that an acknowledged record survives the loss of a broker; such batches fail while fewer than min.insync.replicas replicas are in sync; never off for topics with an enforced rule; with always, batches with acks=0 are protected like those with acks=all, but their client still gets no response"`
 
@@ -127,4 +127,5 @@ type Config struct {
 	LogFormat    Choice        `env:"LOG_FORMAT" envDefault:"json" accept:"json,console" doc:"the format of the log"`
 
 	extraTokenCAs bool // the CAs in UpstreamSASLOAuthCAFile are trusted in addition to the system's
+	fitted        bool // FitMemory has lowered the defaults
 }

@@ -72,6 +72,10 @@ func (c *Config) Values(environ []string) string {
 	v := reflect.ValueOf(c).Elem()
 	for i := range settings {
 		s := &settings[i]
+		if c.isFitted(s.name, given) {
+			fmt.Fprintf(w, "%s\tmemory limit\t%s\n", s.name, sizeText(v.Field(i).Int()))
+			continue
+		}
 		fmt.Fprintf(w, "%s\t%s\t%s\n", s.name, cmp.Or(added.from[s.name], s.source(given)), s.text(v.Field(i), given[s.name]))
 	}
 	w.Flush()

@@ -138,6 +138,9 @@ func memoryWarnings(w *podOptions, settings map[string]string, limit amount) []s
 		return nil
 	}
 	c := load(settings, "MEMORY_BUDGET_BYTES", "DEDUP_CACHE_BYTES")
+	given := []string{"MEMORY_BUDGET_BYTES=" + settings["MEMORY_BUDGET_BYTES"], "DEDUP_CACHE_BYTES=" + settings["DEDUP_CACHE_BYTES"]}
+	bytes, _ := limit.value().Float64()
+	c.FitMemory(given, config.Memory{Limit: int64(min(max(1, bytes), 1<<50))})
 	needs := int64(c.MemoryBudgetBytes) + int64(c.DedupCacheBytes) + baseMemory
 	if limit.value().Cmp(big.NewRat(needs, 1)) >= 0 {
 		return nil
