@@ -108,7 +108,7 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 // shared store, ports and STATE_DIR.
 func checkKafka(ctx context.Context, environ []string) *check.Report {
 	report := check.New()
-	cfg, warnings, err := config.Load(environ)
+	cfg, warnings, err := loadSettings(environ)
 	for _, w := range warnings {
 		if !slices.Contains(cfg.IdempotencyKeys.Warnings(), w) { // these are checked below
 			report.Note(w, "")
