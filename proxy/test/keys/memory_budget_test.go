@@ -60,7 +60,10 @@ func TestKeyedBatchesWaitCompressed(t *testing.T) {
 func TestKeyedRecordsTakeMemory(t *testing.T) {
 	t.Parallel()
 	const count = 1000
-	r := NewKeyedRig(t, func(c *proxy.Config) { c.MemoryBudget = 3 * count * keying.RecordBytes / 2 })
+	r := NewKeyedRig(t, func(c *proxy.Config) {
+		c.MemoryBudget = 3 * count * keying.RecordBytes / 2
+		c.MaxFrame = int(c.MemoryBudget) // one request may take the larger of the two
+	})
 	c, many := r.Dial(t), strings.Repeat("a", count)
 	release := make(chan struct{})
 	held, req := r.HoldProduce(release), ProduceRequest(9, 1, Plain(0, many, Recent))
