@@ -42,7 +42,7 @@ func inflateInRoom(src []byte, codec kgo.CompressionCodecType, count int32) ([]b
 	for smallest < len(rooms)-1 && int(count)*int(unsafe.Sizeof(record{})) > rooms[smallest].bytes {
 		smallest++
 	}
-	for i := range rooms {
+	for i := min(smallest, len(rooms)-2); i < len(rooms); i++ { // the largest buffer is the last resort
 		r := &rooms[max(i, smallest)]
 		r.places <- struct{}{}
 		var into []byte
