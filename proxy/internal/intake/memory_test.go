@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/proxy/internal/budget"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // impatient returns a reader whose Take fails instead of waiting.
@@ -31,7 +32,7 @@ func TestModestClientDoesNotWait(t *testing.T) {
 	}
 	modest.Release(modestBytes)
 	greedy.Release(b.Size())
-	if b.Used() != 0 || !b.TrySpare(modestBytes) {
+	if b.Used() != 0 || !budget.TrySpare(b, modestBytes) {
 		t.Error("not all memory is back")
 	}
 }
@@ -41,6 +42,9 @@ func TestRequestLargerThanTheBudget(t *testing.T) {
 	t.Parallel()
 	b := budget.New(1 << 20)
 	one, other := impatient(b), impatient(b)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
+	defer cancel()
+	one.Ctx = ctx
 	if one.Take(2<<20, false) != nil || other.Take(2<<20, false) == nil {
 		t.Error("one such request must get its memory at a time")
 	}
