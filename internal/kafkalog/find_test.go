@@ -97,6 +97,7 @@ func TestSearchAtAFollower(t *testing.T) {
 type longLog struct {
 	reads int
 	code  int16 // for ListOffsets
+	more  int64 // further batches
 }
 
 func (l *longLog) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
@@ -109,7 +110,7 @@ func (l *longLog) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error
 		offset := req.Topics[0].Partitions[0].FetchOffset
 		batch := stamped(7, 0, int32(offset))
 		binary.BigEndian.PutUint64(batch, uint64(offset))
-		parts := []kmsg.FetchResponseTopicPartition{{HighWatermark: 100, RecordBatches: batch}}
+		parts := []kmsg.FetchResponseTopicPartition{{HighWatermark: 100 + l.more, RecordBatches: batch}}
 		return &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: "orders", Partitions: parts}}}, nil
 	}
 	return req.ResponseKind(), nil
@@ -136,6 +137,18 @@ func TestSearchTriesLikelyPlacesFirst(t *testing.T) {
 		found, err := r.Find(t.Context(), Search{ProducerID: 7, BaseSequence: int32(c.offset), Likely: time.UnixMilli(c.likely), Reach: resolver.Committed})
 		if found.Offset != c.offset || err != nil || log.reads != c.reads {
 			t.Errorf("%s: offset %d after %d reads; %v", name, found.Offset, log.reads, err)
+		}
+	}
+}
+
+// A search that ends at its limit does not show that the batch is missing.
+func TestSearchLimitIsAnError(t *testing.T) {
+	t.Parallel()
+	for more, want := range map[int64]error{0: nil, 10 * searchReads: ErrTooMuch} {
+		r := Reader{Ask: (&longLog{more: more}).ask, Topic: "orders"}
+		found, err := r.Find(t.Context(), Search{ProducerID: 8, Reach: resolver.Committed})
+		if found.Batch != nil || !errors.Is(err, want) {
+			t.Errorf("%d more batches: found %v, and the error is %v", more, found, err)
 		}
 	}
 }

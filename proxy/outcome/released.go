@@ -23,13 +23,12 @@ import (
 type (
 	Batch  = receipts.Batch
 	Config = receipts.Config
+	Finder = receipts.Finder
 	Left   = receipts.Recovered
 	Topic  = receipts.Topic
 	Unread = receipts.Unread
 	Writer = receipts.Writer
 )
-
-type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
 
 const MostSearches = receipts.MaxSearches
 

@@ -18,6 +18,7 @@ import (
 // reports the move and looks no further. So while it compares, each such type has its old name again.
 // Then it checks the type's fields and methods, and all signatures that name it.
 func changesOf(old, later *apidiff.Module) []apidiff.Change {
+	defer giveFormerNames(old)()
 	defer giveFormerNames(later)()
 	moved := make(map[*types.TypeName]bool)
 	for _, p := range later.Packages {

@@ -61,13 +61,16 @@ func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, 
 	return stored, code, err
 }
 
-// Finder looks for a batch in the log.
-type Finder func(context.Context, kafkalog.Search) (kafkalog.Found, error)
+// Finder is the released form of a Searcher.
+type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
+
+// Searcher looks for a batch in the log.
+type Searcher func(context.Context, kafkalog.Search) (kafkalog.Found, error)
 
 // finderLog is a log that can only be searched.
 type finderLog struct {
 	kafkalog.PartitionLog
-	find  Finder
+	find  Searcher
 	found *kafkalog.Found // the last result
 }
 
@@ -82,7 +85,7 @@ var ErrNotFound = errors.New("the log does not show what fills a slot")
 // Search reads from the log what a copy's slot holds. If no broker responds, it returns an error, and the
 // client has to send its batch again. If the log can't be read at all, the copy is closed, so its retry counts
 // as new.
-func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Finder, log *zap.Logger) error {
+func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Searcher, log *zap.Logger) error {
 	r.mu.Lock()
 	task := resolver.Task{Goal: resolver.ReadStored, From: c.Offset}
 	if c.State == stamp.Taken {
