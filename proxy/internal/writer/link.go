@@ -35,7 +35,7 @@ type link struct {
 
 	// The other fields are for a set's own connections.
 	addr       string
-	unsent     [][]byte
+	unsent     unsent
 	wake       chan struct{}
 	cancel     context.CancelFunc
 	maxVersion int16 // of Produce
@@ -43,6 +43,18 @@ type link struct {
 	confirmed map[uint32]bool
 	renewAt   time.Time // when its login is about to end; zero for never
 	usedAt    int64
+}
+
+// unsent holds requests until they are written.
+type unsent struct {
+	requests [][]byte
+	chunks   []*frame.Chunk
+}
+
+func (u unsent) release() {
+	for _, chunk := range u.chunks {
+		chunk.Release()
+	}
 }
 
 // connect returns a link to a broker. The link may still be connecting.
@@ -108,7 +120,11 @@ func (l *link) post(f *flight, request []byte) {
 		l.set.posted = true
 		return
 	}
-	l.unsent = append(l.unsent, request)
+	l.unsent.requests = append(l.unsent.requests, request)
+	if f.chunk != nil {
+		f.chunk.Retain()
+		l.unsent.chunks = append(l.unsent.chunks, f.chunk)
+	}
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -165,7 +181,8 @@ func (l *link) cut() {
 // end records that the connection has ended. Its batches go again. The lock is held.
 func (l *link) end() {
 	s, unanswered := l.set, l.flights
-	l.isOver, l.flights, l.unsent = true, nil, nil
+	l.unsent.release()
+	l.isOver, l.flights, l.unsent = true, nil, unsent{}
 	s.links = slices.DeleteFunc(s.links, func(other *link) bool { return other == l })
 	if s.home == l {
 		s.home = nil
@@ -202,7 +219,8 @@ const renewShare = 4
 func (l *link) run(ctx context.Context) error {
 	s := l.set
 	questions := l.takeUnsent()
-	conn, ends, err := endpoint.New(s.cfg.Kafka, l.node, l.addr).DialAhead(ctx, bytes.Join(questions, nil))
+	defer questions.release()
+	conn, ends, err := endpoint.New(s.cfg.Kafka, l.node, l.addr).DialAhead(ctx, bytes.Join(questions.requests, nil))
 	if err != nil {
 		return err
 	}
@@ -227,10 +245,10 @@ func (l *link) run(ctx context.Context) error {
 
 var errOtherCluster = errors.New("the broker belongs to another cluster")
 
-func (l *link) takeUnsent() (all [][]byte) {
+func (l *link) takeUnsent() (all unsent) {
 	l.set.conn.Lock()
 	defer l.set.conn.Unlock()
-	all, l.unsent = l.unsent, nil
+	all, l.unsent = l.unsent, unsent{}
 	return all
 }
 
@@ -242,9 +260,11 @@ func (l *link) write(ctx context.Context, conn net.Conn) {
 		case <-ctx.Done():
 			return
 		}
-		if _, err := w.Write(conn, l.takeUnsent()); err != nil {
+		next := l.takeUnsent()
+		if _, err := w.Write(conn, next.requests); err != nil {
 			l.cancel()
 		}
+		next.release()
 	}
 }
 
