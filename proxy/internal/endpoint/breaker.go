@@ -41,3 +41,10 @@ func (b *Breaker) IsOpen() bool {
 	defer b.mu.Unlock()
 	return b.failures >= BreakerThreshold && time.Since(b.last) < breakerOpenFor
 }
+
+// HasFailed reports whether the last request has got no answer.
+func (b *Breaker) HasFailed() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.failures > 0
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -14,8 +15,10 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // The broker's answer is lost, and with it the connection that only the client can log in to.
@@ -230,6 +233,25 @@ func TestBrokerThatClosesAtInitProducerID(t *testing.T) {
 		Expect(t, "answer", r.Dial(t).As("alice", "apple").Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{0, 0, i}})
 	}
 	r.Logged(t, "forwarded without protection")
+}
+
+// A broker closes a user's connections for the request before InitProducerId. Other users must keep their protection.
+func TestClosedConnectionsOfAnotherUser(t *testing.T) {
+	t.Parallel()
+	r, _ := PassingRig(t)
+	for range 2 * endpoint.BreakerThreshold {
+		c, release := r.As(t, "bob", "banana"), make(chan struct{})
+		c.Ask(upstream.AboutTopics(ask.WithTopicIDs, []string{Topic}))
+		r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			fake.Hold(r.Broker, release)
+			return nil, errors.New("the broker refuses a batch with acks=0"), true
+		})
+		time.AfterFunc(20*time.Millisecond, func() { close(release) })
+		c.SendAtOnce([]*kmsg.ProduceRequest{ProduceRequest(9, 0, Plain(0, "x", 1)), ProduceRequest(9, 1, Plain(0, "y", 1))})
+		c.MustBeClosed()
+	}
+	r.As(t, "alice", "apple").WarmUp()
+	Expect(t, "stamped batches", r.Stats().Stamped.Load(), 1)
 }
 
 // A broker gives a user a producer id, but refuses its batches because of it. The client would

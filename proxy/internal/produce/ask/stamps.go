@@ -65,6 +65,13 @@ func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 		b.StopStamping("they give no answer to InitProducerId")
 		return 0, 0, ErrUnstampable
 	}
+	// A broker also closes a connection for an earlier request, such as a refused batch with acks=0. That must not
+	// switch stamps off for other clients. A response to any request shows that the earlier ones are handled.
+	if b.client.Endpoint.InitProducerIDBreaker.HasFailed() {
+		if _, err := b.Send(kmsg.NewPtrApiVersionsRequest()); err != nil {
+			return 0, 0, err
+		}
+	}
 	deadline := time.Now().Add(b.cfg.GiveUp)
 	var pauses backoff.Pauses
 	for {
