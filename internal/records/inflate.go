@@ -82,8 +82,11 @@ func inflateZstd(into, src []byte, limit int) ([]byte, error) {
 	for size := max(32<<10, growth*len(src), len(into)); ; size *= growth {
 		size = min(size, limit)
 		out, err := r.DecodeAll(src, slices.Grow(into[:0], size)[:0:size])
+		// If a frame does not state its size, a block that doesn't fit gives other errors.
+		const maxBlock = 128 << 10
+		isFull := errors.Is(err, zstd.ErrDecoderSizeExceeded) || err != nil && len(out)+maxBlock > size
 		switch {
-		case !errors.Is(err, zstd.ErrDecoderSizeExceeded):
+		case !isFull:
 			return out, err
 		case size == limit:
 			return nil, errInflated

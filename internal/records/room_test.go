@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/klauspost/compress/zstd"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -126,5 +127,28 @@ func TestDecodedBatchKeepsItsRecords(t *testing.T) {
 	var r identity.Record
 	if kept.Record(0, &r); bytes.ContainsRune(r.Value, 'b') {
 		t.Error("another batch has overwritten it")
+	}
+}
+
+// Clients write zstd as a stream, without the size of its content.
+func TestStreamedZstd(t *testing.T) {
+	for _, lines := range []int{100, 1000, 5000, 50_000, 700_000} {
+		var text, packed bytes.Buffer
+		for n := range lines {
+			fmt.Fprintf(&text, `{"id":"payment-%d","currency":"EUR","note":"thank you"}`, n)
+		}
+		w, _ := zstd.NewWriter(&packed, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest))
+		w.Write(text.Bytes()[:1])
+		w.Flush()
+		w.Write(text.Bytes()[1:])
+		w.Close()
+		out, err := inflateZstd(nil, packed.Bytes(), maxInflated)
+		if text.Len() > maxInflated {
+			if err != errInflated {
+				t.Errorf("%d bytes: %v", text.Len(), err)
+			}
+		} else if err != nil || !bytes.Equal(out, text.Bytes()) {
+			t.Errorf("%d bytes: got %d, %v", text.Len(), len(out), err)
+		}
 	}
 }
