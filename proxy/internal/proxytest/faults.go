@@ -238,3 +238,6 @@ func (r *Rig) ForgetChains() { r.Relay.Produce.Sweep(time.Now().Add(time.Hour)) 
 
 // InDoubt is an error that reaches the client, and after which its batch may be stored.
 const InDoubt = wire.NotEnoughReplicasAfterAppend
+
+// KeepSending makes new writers fill their window, even if a busy machine delays the oldest response.
+func (r *Rig) KeepSending() { r.Relay.Produce.Patience.Store(int64(time.Hour)) }

@@ -69,6 +69,7 @@ func NewUnansweredBehind(t *testing.T, stored []bool) (r *Journaled, c *Client, 
 	t.Helper()
 	var answers atomic.Bool
 	r, c, handled = newUnanswered(t, &answers, stored)
+	r.KeepSending()
 	answers.Store(true)
 	c.WarmUp()
 	answers.Store(false)

@@ -152,14 +152,15 @@ func TestClientGoesOnAfterGiveUp(t *testing.T) {
 	for name, retries := range map[string]string{"with retries": "abcde", "without": ""} {
 		t.Run(name, func(t *testing.T) {
 			r, leader := newMortalRig(t)
+			r.KeepSending()
 			c := r.Dial(t)
 			message := func(letter rune) *kmsg.ProduceRequest { return ProduceRequest(9, 1, Plain(0, string(letter), Recent)) }
 			storeUnanswered := func(letters string, end int64) {
 				leader.silent.Store(true)
-				for _, letter := range letters {
+				for i, letter := range letters {
 					c.Send(message(letter))
+					Eventually(t, "it is stored", func() bool { return r.Broker.PartitionInfo(Topic, 0).HighWatermark == end-int64(4-i) })
 				}
-				Eventually(t, letters+" are stored", func() bool { return r.Broker.PartitionInfo(Topic, 0).HighWatermark == end })
 			}
 			giveUp := func() { // as lookAfterSessions does
 				s := r.TheSession(t)
@@ -171,8 +172,8 @@ func TestClientGoesOnAfterGiveUp(t *testing.T) {
 			}
 			c.Produce(message('x'))
 			storeUnanswered("abcde", 6)
-			seen, before := r.CountProduces(), leader.accepted.Load()
 			giveUp()
+			seen, before := r.CountProduces(), leader.accepted.Load()
 			c = r.Dial(t)
 			for i, letter := range retries {
 				Expect(t, "retry", c.Produce(message(letter)), []Answer{{0, 0, int64(1 + i)}})

@@ -27,10 +27,11 @@ func fill(t *testing.T, r *Rig) int64 {
 func TestPartOfARetryInABusyLog(t *testing.T) {
 	tier.WithoutRace(t)
 	t.Parallel()
-	r := ErrorRig(t, 7, true)
+	r := ErrorRig(t, InDoubt, true)
 	end := fill(t, r)
 	c, now := r.Dial(t), time.Now().UnixMilli()
-	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", now))), []Answer{{0, 7, -1}})
+	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", now))), []Answer{{0, InDoubt, -1}})
+	r.ForgetChains()
 	tries := 1
 	for c.Produce(ProduceRequest(9, 1, Plain(0, "b", now)))[0].Code != 0 && tries < 5 {
 		tries++

@@ -17,6 +17,7 @@ func TestMessagesBeforeAnEndAreStored(t *testing.T) {
 	const letters = "abcdefghijklmnopqrstuvwxyz"
 	r := NewRig(t, func(c *proxy.Config) { c.GiveUp = time.Minute })
 	c := r.Dial(t)
+	r.KeepSending()
 	c.WarmUp()
 	release := make(chan struct{})
 	r.HoldProduce(release)

@@ -113,6 +113,7 @@ func TestBrokerRemembersOnlyTheLastBatch(t *testing.T) {
 	r := NewRigBefore(t, broker, []string{addr}, Patient)
 	r.BrokerAddr = r.Addr().String()
 	c := r.Dial(t)
+	r.KeepSending()
 	c.WarmUp()
 	first := c.Send(produceValues("a"))
 	Eventually(t, "the first is on its way", func() bool { return produces.Load() == 2 })

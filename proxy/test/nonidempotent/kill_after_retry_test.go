@@ -52,7 +52,7 @@ func TestSpentBatchIsNotNotedAgain(t *testing.T) {
 	gone.Send(ProduceRequest(9, 1, Plain(1, "x", 7)))
 	r.Logged(t, "the upstream connection broke")
 	gone.Send(ProduceRequest(9, 1, Plain(0, "a", 7)))
-	Eventually(t, "the second has arrived", func() bool { return r.SessionOf(t, gone).Counts().Queued == 2 })
+	Eventually(t, "the second has arrived", func() bool { return r.Sum(func(s *Session) int { return s.Counts().Queued }) == 2 })
 	gone.Conn.Close()
 	Eventually(t, "the first is open", func() bool { return r.OpenCopies() > 0 })
 	Expect(t, "retry", retry.Produce(ProduceRequest(9, 1, Plain(0, "a", 7))), []Answer{{0, 0, 0}})

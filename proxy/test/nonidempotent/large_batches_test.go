@@ -24,8 +24,10 @@ func TestRetryOfAVeryLargeBatch(t *testing.T) {
 		"control: a small one": {small, true, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			client := ErrorRig(t, 7, c.stored).Dial(t)
-			Expect(t, "answer", client.Produce(c.req), []Answer{{0, 7, -1}})
+			r := ErrorRig(t, InDoubt, c.stored)
+			client := r.Dial(t)
+			Expect(t, "answer", client.Produce(c.req), []Answer{{0, InDoubt, -1}})
+			r.ForgetChains()
 			Expect(t, "retry", client.Produce(c.req), []Answer{{0, 0, c.offset}})
 			Expect(t, "log end", client.End(0), c.offset+2)
 		})

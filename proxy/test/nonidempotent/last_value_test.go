@@ -68,6 +68,7 @@ func TestValueWithoutAnOffset(t *testing.T) {
 		return nil, false
 	})
 	c, older, newer := r.Dial(t), produceValues("1"), produceValues("2")
+	r.KeepSending()
 	c.WarmUp()
 	l.TellProduce(l.F)
 	first := c.Send(older)

@@ -42,6 +42,7 @@ func TestFirstValueIsRefusedUnheard(t *testing.T) {
 				return ProduceRequest(9, 1, b)
 			}
 			client := r.Dial(t)
+			r.KeepSending()
 			client.WarmUp()
 			first := client.Send(write("a"))
 			client.Send(write("b"))

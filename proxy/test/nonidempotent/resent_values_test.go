@@ -84,6 +84,7 @@ func (s story) play(t *testing.T, through bool) string {
 	if through {
 		r = NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = time.Minute })
 		r.BrokerAddr = r.Addr().String()
+		r.KeepSending()
 	}
 	c := r.Dial(t)
 	c.WarmUp()

@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/frame"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"

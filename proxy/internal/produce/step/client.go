@@ -40,6 +40,9 @@ type Common struct {
 	Draining atomic.Bool // the proxy is being shut down
 
 	DeadLetters *deadletter.Writer
+
+	// Patience keeps a busy machine from making a batch overdue, in nanoseconds. Only tests set it.
+	Patience atomic.Int64
 }
 
 // Clients finds a client by its link. A client stays in it until its disconnect is recorded.

@@ -134,6 +134,8 @@ type Writer[T, R any] struct {
 	Retries bool
 	// Serial limits the batches in flight to one.
 	Serial bool
+	// Patience is added to the time after which a batch is overdue.
+	Patience int64
 
 	Sequence
 	parts   queue[Part[T]] // oldest first; those of batches come before those that wait

@@ -113,7 +113,7 @@ func (w *Writer[T, R]) Silence(now int64) int64 {
 
 // IsOverdue reports whether the leader takes much longer than usual. Nothing more is sent then, since it may end in doubt.
 func (w *Writer[T, R]) IsOverdue(now int64) bool {
-	return w.Silence(now) > max(minOverdue, overdueTrips*w.roundTrip)
+	return w.Silence(now) > w.Patience+max(minOverdue, overdueTrips*w.roundTrip)
 }
 
 // joinable returns how many fresh parts go into the next batch. isFull is set if waiting would hardly make it larger.

@@ -1,0 +1,163 @@
+package writer
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
+)
+
+// This file builds the batches and requests that the writers send.
+
+// scratch is memory for building a batch or a request.
+type scratch struct {
+	batches [][]byte
+	request kmsg.ProduceRequest
+}
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }}
+
+// addTopic adds a topic without partitions to the request.
+func (r *scratch) addTopic(to *Target) {
+	all := slices.Grow(r.request.Topics, 1)[:len(r.request.Topics)+1]
+	last := &all[len(all)-1]
+	*last = kmsg.ProduceRequestTopic{Topic: to.Name, TopicID: to.TopicID, Partitions: last.Partitions[:0]}
+	r.request.Topics = all
+}
+
+func (r *scratch) release() {
+	clear(r.batches)
+	for i := range r.request.Topics {
+		clear(r.request.Topics[i].Partitions)
+	}
+	r.batches, r.request = r.batches[:0], kmsg.ProduceRequest{Topics: r.request.Topics[:0]}
+	scratches.Put(r)
+}
+
+// join returns one batch with the records of several parts, and the chunk that the caller must release.
+func join(parts []core.Part[*Part]) ([]byte, *frame.Chunk, error) {
+	r := scratches.Get().(*scratch)
+	defer r.release()
+	size := 0
+	for i := range parts {
+		r.batches = append(r.batches, parts[i].Of.Batch)
+		size += len(parts[i].Of.Batch)
+	}
+	room := frame.NewChunk(size + size/8)
+	joined, err := records.Join(room.Bytes(), r.batches)
+	if err != nil {
+		room.Release()
+		return nil, nil, err
+	}
+	return joined, room, nil
+}
+
+// maxRequestBytes is the size from which a request of Oncegate's own takes no further batch.
+const maxRequestBytes = 4 << 20
+
+// build adds a batch to the next request of a link.
+func (s *Set) build(l *link, out outgoing) {
+	if f := l.next; f != nil {
+		first := &f.batches[0]
+		isAlike := first.writer.Version == out.writer.Version && first.acks() == out.acks()
+		isFull := f.bytes >= maxRequestBytes && first.first.Request != out.first.Request
+		if !isAlike || isFull {
+			s.postBuilt(l)
+		}
+	}
+	if l.next == nil {
+		l.next = flights.Get().(*flight)
+	}
+	l.next.batches = append(l.next.batches, out)
+	l.next.bytes += len(out.records)
+}
+
+func (out *outgoing) acks() int16 {
+	if out.writer.lowersAcks {
+		return 1
+	}
+	return out.first.Acks
+}
+
+// postBuilt posts the request that was built for a link, if there is one.
+func (s *Set) postBuilt(l *link) {
+	if l == nil || l.next == nil {
+		return
+	}
+	f := l.next
+	l.next = nil
+	if slices.ContainsFunc(f.batches, func(out outgoing) bool { return out.again }) {
+		s.cfg.Stats.Resent.Add(1)
+	}
+	first := f.batches[0].first
+	if f.isClientsRequest() && l.accepts(first.Request.Version) {
+		p := first.Request
+		f.version, f.correlationID, f.chunk = p.Version, p.CorrelationID, p.Chunk
+		if f.chunk != nil {
+			f.chunk.Retain()
+		}
+		l.post(f, p.Frame)
+		return
+	}
+	l.post(f, s.ownRequest(l, f))
+}
+
+// isClientsRequest reports whether a flight has exactly the batches of one of the client's requests.
+func (f *flight) isClientsRequest() bool {
+	p := f.batches[0].first.Request
+	if p == nil || len(p.Batches) != len(f.batches) {
+		return false
+	}
+	for i := range f.batches {
+		out := &f.batches[i]
+		if out.first.Request != p || !out.first.inFrame || out.joined != nil || out.writer.lowersAcks {
+			return false
+		}
+	}
+	return true
+}
+
+// Versions of Produce.
+const (
+	withLeaderHints = 10 // KIP-951; from version 8 on, a response also names the invalid records
+	namesByID       = 13
+)
+
+// ownRequest returns a Produce request with the batches of a flight. It lies in the flight's chunk.
+func (s *Set) ownRequest(l *link, f *flight) []byte {
+	r := scratches.Get().(*scratch)
+	defer r.release()
+	req := &r.request
+	req.Version, req.Acks = l.produceVersion(f.batches[0].writer.Version), f.batches[0].acks()
+	name, size := s.client.Name(), 64
+	byHandle := make(map[uint32]int)
+	for i := range f.batches {
+		out := &f.batches[i]
+		w := out.writer
+		t, known := byHandle[w.Topic]
+		if !known {
+			t = len(req.Topics)
+			byHandle[w.Topic] = t
+			r.addTopic(&w.Target)
+			size += len(w.Name) + 32
+		}
+		req.Topics[t].Partitions = append(req.Topics[t].Partitions, kmsg.ProduceRequestTopicPartition{Partition: w.Index, Records: out.records})
+		req.TimeoutMillis = max(req.TimeoutMillis, out.first.TimeoutMillis)
+		size += len(out.records) + 16
+	}
+	f.version, f.correlationID, f.chunk = req.Version, wire.OwnCorrelationID, frame.NewChunk(size+len(name))
+	request := wire.AppendRequest(f.chunk.Bytes()[:frame.LengthPrefix], f.correlationID, name, req)
+	frame.SetLength(request)
+	for i := range f.batches {
+		if joined := f.batches[i].joined; joined != nil {
+			joined.Release()
+		}
+		f.batches[i].records, f.batches[i].joined = nil, nil
+	}
+	return request
+}
