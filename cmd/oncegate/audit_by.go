@@ -16,7 +16,7 @@ import (
 func (f *auditFlags) parseBy(by string) error {
 	o := &f.options
 	if by == "" {
-		o.Sequence = true
+		o.Sequence, o.SpareTombstones = true, true
 		o.Content = o.KeyHeader == "" // otherwise the id shows duplicates
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
@@ -139,9 +140,6 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 		return none, err
 	}
 	defer client.Close()
-	if err := refuseOncegate(ctx, up); err != nil {
-		return none, err
-	}
 	job.Letters, err = audit.OpenTopic(ctx, client, f.deadLetter, audit.Selection{})
 	if err != nil {
 		return none, err
@@ -166,24 +164,56 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 	if errors.Is(err, restore.ErrNoIDs) {
 		err = fmt.Errorf("--by %s: %w, so nothing was put back; correct it, or use --all", f.by, err)
 	}
-	return result, err
+	if err != nil || f.dryRun || result.Restored == 0 || !leadsToOncegate(ctx, up) {
+		return result, err
+	}
+	return verifyRestored(ctx, client, &job, result)
 }
 
-// refuseOncegate returns an error if one of the addresses leads to an Oncegate. Its rule could acknowledge the
-// messages, and leave them out again.
-func refuseOncegate(ctx context.Context, up upstream.Config) error {
+// leadsToOncegate reports whether one of the addresses is an Oncegate's.
+func leadsToOncegate(ctx context.Context, up upstream.Config) bool {
 	up.ClientID, up.Idempotence = wire.Checker, upstream.ByBrokers
 	dialer := upstream.NewDialer(up)
 	var all errgroup.Group
 	for _, addr := range up.Brokers {
 		all.Go(func() error {
 			if _, err := dialer.Greet(ctx, addr); errors.Is(err, upstream.ErrOncegate) {
-				return fmt.Errorf("an Oncegate listens at %s, and its rule could leave the messages out again; nothing was put back: name Kafka's own brokers", addr)
+				return err
 			}
 			return nil
 		})
 	}
-	return all.Wait()
+	return all.Wait() != nil
+}
+
+// verifyRestored checks a job that has run through an Oncegate, whose rule may have acknowledged the messages and
+// skipped them again. The topic must have grown by their number, and have their ids.
+func verifyRestored(ctx context.Context, client *kgo.Client, job *restore.Job, result restore.Result) (restore.Result, error) {
+	after, err := audit.OpenTopic(ctx, client, job.Topic.Name, audit.Selection{})
+	if err != nil {
+		return result, err
+	}
+	missing := result.Restored - int(endsOf(after)-endsOf(job.Topic))
+	if job.By != nil {
+		job.Topic, job.Send = after, nil
+		again, err := job.Run(ctx)
+		if err != nil {
+			return result, err
+		}
+		missing = max(missing, again.Restored-again.WithoutID)
+	}
+	if missing > 0 {
+		result.Restored -= missing
+		return result, fmt.Errorf("--brokers names an Oncegate, and its rule has skipped %d of the messages again: name Kafka's own brokers", missing)
+	}
+	return result, nil
+}
+
+func endsOf(t *audit.Topic) (sum int64) {
+	for _, r := range t.Ranges {
+		sum += r.End
+	}
+	return sum
 }
 
 // connection reads the settings for connections to brokers. Errors in other settings are ignored.

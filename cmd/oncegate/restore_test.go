@@ -68,14 +68,16 @@ func TestRestoreGivesNoFalseAllClear(t *testing.T) {
 		begins        string
 		records       int64
 	}{
-		{gate, topics + "--by json:id", 2, "oncegate restore: an Oncegate listens at", 1},
+		{gate, topics + "--by json:id --dry-run", 0, "would be put back into payments: 1\n", 1},
 		{broker, "--dead-letter payments --topic left-out --by json:id", 2, "oncegate restore: the topics are swapped: write " + strings.TrimSpace(topics), 1},
 		{broker, "--dead-letter other --topic payments --all", 2, "oncegate restore: other has messages, but no dead letter", 1},
 		{broker, "--dead-letter left-out --topic other --by json:id", 0, "Nothing to put back: left-out has no dead letter of other, but some of payments.", 1},
 		{broker, "--dead-letter empty --topic payments --by json:id", 0, "Nothing to put back: empty is empty.", 1},
 		{broker, topics + "--by json:order", 1, "Messages may still be missing: 1 dead letters differ from the stored message with their id, and --by json:order is the identity of the rule", 1},
 		{broker, topics + "--by json:cents", 0, "Messages may still be missing: 1 dead letters differ", 1},
-		{broker, topics + "--by json:id", 0, "put back into payments: 1\n", 2},
+		{gate, topics + "--by json:id", 2, "oncegate restore: --brokers names an Oncegate, and its rule has skipped 1 ", 1},
+		{gate, topics + "--all", 2, "oncegate restore: --brokers names an Oncegate", 1},
+		{gateBefore(t, broker), topics + "--by json:id", 0, "put back into payments: 1\n", 2},
 		{broker, topics + "--by json:order", 0, "put back into payments: 0\n", 2},
 	} {
 		var out strings.Builder

@@ -72,7 +72,7 @@ type Config struct {
 
 	MaxConnections     int           `env:"MAX_CONNECTIONS" envDefault:"10000" min:"1" max:"1000000" doc:"how many client connections may be open at a time; each remote machine gets at most half of them"`
 	MaxFrameBytes      Bytes         `env:"MAX_FRAME_BYTES" envDefault:"100MiB" min:"1024" max:"2147483647" doc:"the largest request that is accepted, like a broker's socket.request.max.bytes"`
-	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, new requests wait; if set, at least MAX_FRAME_BYTES; the default is [less under a memory limit](performance.md#sizing-a-sidecar)"`
+	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, new requests wait; a larger request goes alone; the default is [less under a memory limit](performance.md#sizing-a-sidecar)"`
 	FrameTimeout       time.Duration `env:"FRAME_TIMEOUT" envDefault:"30s" doc:"how long a client may take to send a request, also the first one on a new connection"`
 	ConnectionsMaxIdle time.Duration `env:"CONNECTIONS_MAX_IDLE" envDefault:"10m" doc:"how long a client connection may stay idle, like a broker's connections.max.idle.ms"`
 

@@ -60,7 +60,6 @@ func TestAllFaultsAtOnce(t *testing.T) {
 func TestFaultsOfSettingsTogether(t *testing.T) {
 	base := "UPSTREAM_BROKERS=a:1,b:2"
 	for _, c := range []struct{ set, want string }{
-		{"MEMORY_BUDGET_BYTES=1MiB", "less than MAX_FRAME_BYTES"},
 		{"BROKER_LISTEN_BASE=65500", "reach past port 65535"},
 		{"LISTEN_ADDRESS=127.0.0.1:9100", "lies within the brokers' ports"},
 		{"LISTEN_ADDRESS=127.0.0.1:9093", "give ADMIN_ADDRESS another port, or move the brokers' ports; by default they follow LISTEN_ADDRESS"},

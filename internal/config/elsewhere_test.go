@@ -24,7 +24,7 @@ func TestFaultsElsewhere(t *testing.T) {
 		{"UPSTREAM_SASL_MECHANISM=PLAIN UPSTREAM_SASL_PASSWORD_FILE=/there/password", true, "needs UPSTREAM_SASL_USER"},
 		{"UPSTREAM_SASL_MECHANISM=PLAIN UPSTREAM_SASL_PASSWORD_FILE=/there/password UPSTREAM_SASL_USER=u", true, ""},
 		{"UPSTREAM_SASL_MECHANISM=AWS_MSK_IAM", true, ""},
-		{"MEMORY_BUDGET_BYTES=32MiB", true, "less than MAX_FRAME_BYTES"},
+		{"MEMORY_BUDGET_BYTES=32MiB", true, ""},
 		{"SCHEMA_REGISTRY_URL=registry", true, ""},
 	} {
 		given := asGiven(strings.Fields("UPSTREAM_BROKERS=kafka:9092 " + c.variables))

@@ -14,9 +14,6 @@ func (c *Config) conflictFaults(values map[string]string) (faults Faults) {
 		faults = append(faults, "UPSTREAM_BROKERS is not set: name your Kafka cluster's bootstrap servers, such as kafka-1:9092,kafka-2:9092"+otherBootstrap(values))
 	}
 	faults = append(faults, prefixFaults(values)...)
-	if c.MemoryBudgetBytes > 0 && c.MemoryBudgetBytes < c.MaxFrameBytes {
-		faults = append(faults, fmt.Sprintf("MEMORY_BUDGET_BYTES=%d is less than MAX_FRAME_BYTES=%d: the largest request would never fit", c.MemoryBudgetBytes, c.MaxFrameBytes))
-	}
 	base, count := int(c.BrokerListenBase), c.BrokerListenCount
 	if base > 0 && base+count > 65536 {
 		faults = append(faults, fmt.Sprintf("BROKER_LISTEN_BASE=%d and BROKER_LISTEN_COUNT=%d reach past port 65535", base, count))

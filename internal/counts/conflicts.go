@@ -28,12 +28,12 @@ const (
 	maxSampleBytes     = 1 << 20
 	maxSampleConflicts = 8
 	maxWaitingSamples  = 4
-	sampleInterval     = time.Minute
+	sampleInterval     = 5 * time.Second
 )
 
 // ConflictSamples passes some conflicts to a reader, who compares them with the stored records. It takes a
-// sample of a topic whenever its number of conflicts has doubled, and otherwise at most once a minute. The
-// zero value takes none until Listen is called.
+// sample of a topic whenever its number of conflicts has doubled, and otherwise the newest one of each
+// interval. The zero value takes none until Listen is called.
 type ConflictSamples struct {
 	mu     sync.Mutex
 	queue  chan ConflictSample
@@ -42,7 +42,7 @@ type ConflictSamples struct {
 
 type sampling struct {
 	conflicts, atSample int
-	sampled             time.Time
+	newest              *ConflictSample // it waits for the end of the interval
 }
 
 // Listen returns the samples that are taken from now on.
@@ -62,14 +62,33 @@ func (s *ConflictSamples) Offer(of RuleTopic, batch []byte, conflicts []Conflict
 	}
 	t := s.topics[of]
 	t.conflicts += len(conflicts)
-	isDue := t.conflicts >= 2*t.atSample || time.Since(t.sampled) >= sampleInterval
-	if isDue && len(batch) <= maxSampleBytes && len(s.queue) < cap(s.queue) {
-		t.atSample, t.sampled = t.conflicts, time.Now()
+	if len(batch) <= maxSampleBytes {
 		some := make([]Conflict, min(len(conflicts), maxSampleConflicts))
 		for i := range some {
 			some[i] = conflicts[i*len(conflicts)/len(some)]
 		}
-		s.queue <- ConflictSample{of, bytes.Clone(batch), some}
+		sample := ConflictSample{of, bytes.Clone(batch), some}
+		if t.conflicts >= 2*t.atSample && len(s.queue) < cap(s.queue) {
+			t.atSample = t.conflicts
+			s.queue <- sample
+		} else {
+			if t.newest == nil {
+				time.AfterFunc(sampleInterval, func() { s.passNewest(of) })
+			}
+			t.newest = &sample
+		}
 	}
+	s.topics[of] = t
+}
+
+// passNewest passes on the sample that has waited. So a topic's last conflicts are always compared.
+func (s *ConflictSamples) passNewest(of RuleTopic) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.topics[of]
+	if t.newest != nil && len(s.queue) < cap(s.queue) {
+		s.queue <- *t.newest
+	}
+	t.newest = nil
 	s.topics[of] = t
 }

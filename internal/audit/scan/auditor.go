@@ -24,6 +24,8 @@ type Options struct {
 	// is a record of its own.
 	Deliveries match.Deliveries
 	Content    bool // duplicates by record key, value and headers
+	// SpareTombstones keeps Content from comparing tombstones that have a producer id. A record key may be deleted twice.
+	SpareTombstones bool
 
 	// Window limits the checks by id and by content. Copies count as duplicates only if their
 	// timestamps are at most this far apart. 0 means no limit. With an Identity, the time counts from
@@ -118,6 +120,9 @@ func (a *Auditor) Add(ctx context.Context, b *audit.Batch) error {
 	}
 	if a.bodies != nil {
 		for i := range b.Entries {
+			if a.opts.SpareTombstones && b.Sequenced() && b.Entries[i].Value == nil {
+				continue
+			}
 			if err := a.bodies.add(a.hasher.content(&b.Entries[i])); err != nil {
 				return err
 			}

@@ -7,7 +7,6 @@ import (
 	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
@@ -73,11 +72,6 @@ func (s *Pipeline) countResent(part *writer.Part) {
 	}
 }
 
-var acks0Failed = notices.Notice{
-	What:   "messages with acks=0 were not stored, and their client is not told",
-	Remedy: "set acks=all in the client to get the errors; oncegate_errors_total has their codes",
-}
-
 // noteNotWritten counts the error for a part.
 func (s *Pipeline) noteNotWritten(part *writer.Part) {
 	p, to := part.Request, &part.To
@@ -90,9 +84,7 @@ func (s *Pipeline) noteNotWritten(part *writer.Part) {
 		s.cfg.Stats.Clients.Failed(s.client.Name(), b.Response.ErrorCode)
 	}
 	if p.Acks0 { // a broker closes the connection then, so that the client asks for metadata
-		n := acks0Failed
-		n.Topic = to.Name
-		s.client.NoticeOnce(n)
+		s.client.NoticeUnheardLoss(to.Name)
 		s.conn.StopReading()
 	}
 }

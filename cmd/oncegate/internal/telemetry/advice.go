@@ -3,6 +3,7 @@ package telemetry
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
 	"github.com/oncegate/oncegate/internal/counts"
@@ -14,6 +15,9 @@ import (
 // can't, since it speaks at the first repeat.
 func (s *status) advise(one *sign) {
 	r := one.rule
+	if r != nil && r.Rule.Observe && strings.HasPrefix(one.what, registrySilent) { // its messages are stored
+		one.level = NotProtected
+	}
 	if one.cause != ofRepeats || one.level == WritesFail {
 		return
 	}

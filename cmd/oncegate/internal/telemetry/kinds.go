@@ -43,6 +43,8 @@ const (
 	ofMissingIDs cause = "missing ids"
 )
 
+const registrySilent = "the ids of a topic's messages can't be read while"
+
 // noticeKind is a row of noticeKinds.
 type noticeKind struct {
 	begins string // its text begins with this
@@ -72,7 +74,8 @@ var noticeKinds = []noticeKind{
 	{"a dead-letter topic could not be written", WritesFail, ofDeadLetters, writesSucceed},
 	{"a rule's dead-letter topic needs attention", Info, ofDeadLetters, nil},
 	{"producers get a retriable error for a topic with a rule", WritesFail, "", writesSucceed},
-	{"the ids of a topic's messages can't be read while", WritesFail, "", writesSucceed},
+	{"a batch is refused because it is too large to read", WritesFail, "", either(ruleChanged, writesSucceed)},
+	{registrySilent, WritesFail, "", writesSucceed},
 	{counts.Exceptions[counts.TooFewReplicas].What, WritesFail, "", writesSucceed},
 
 	{"many messages of a rule have a known id but other content, and are rejected", WritesFail, ofRepeats, either(ruleChanged, writesSucceed)},

@@ -93,6 +93,7 @@ func (w *acks0Writer) handleLocalResponse(p *step.Request, i int) {
 	case resp.Details == rejectedByRule:
 		w.client.Log().Info("a rule has refused a batch with acks=0; closing the client's connection, as Kafka does", zap.String("topic", w.client.Topics.Name(part.Topic, part.TopicID)))
 		b.Next = acks0.Done
+		w.client.NoticeUnheardLoss(w.client.Topics.Name(part.Topic, part.TopicID))
 		w.closeForRefusal(resp.ErrorCode)
 	case m.AboutBatch() && m.Final():
 		b.Next = acks0.Done
