@@ -40,9 +40,7 @@ func (p *Proxy) BatchesInFlight() int {
 }
 
 func (p *Proxy) inFlight() (requests, batches int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for s := range p.sessions {
+	for _, s := range p.allSessions() { // a busy session must not hold up the others
 		r, b := s.Pipeline().InFlight()
 		requests += r
 		batches += b

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
@@ -39,8 +40,9 @@ func inflate(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 func inflateUpTo(into, src []byte, codec kgo.CompressionCodecType, limit int) ([]byte, error) {
 	switch codec {
 	case kgo.CodecGzip:
-		r, err := gzip.NewReader(bytes.NewReader(src))
-		if err != nil {
+		r := gzipReaders.Get().(*gzip.Reader)
+		defer gzipReaders.Put(r)
+		if err := r.Reset(bytes.NewReader(src)); err != nil {
 			return nil, err
 		}
 		return readAll(into, r, limit)
@@ -70,16 +72,22 @@ func readAll(into []byte, r io.Reader, limit int) (out []byte, err error) {
 	return out, err
 }
 
+// A new decoder costs much more than a small batch does.
+var (
+	zstdDecoders = sync.Pool{New: func() any {
+		r, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecodeAllCapLimit(true))
+		return r // the options are valid
+	}}
+	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
+)
+
 // inflateZstd decompresses into a buffer of a fixed size, and starts again if that is too small. A
 // stream decoder would take the memory that the frame's header asks for.
 func inflateZstd(into, src []byte, limit int) ([]byte, error) {
-	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecodeAllCapLimit(true))
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
+	r := zstdDecoders.Get().(*zstd.Decoder)
+	defer zstdDecoders.Put(r)
 	const growth = 8
-	for size := max(32<<10, growth*len(src), len(into)); ; size *= growth {
+	for size := max(2<<10, growth*len(src), len(into)); ; size *= growth {
 		size = min(size, limit)
 		out, err := r.DecodeAll(src, slices.Grow(into[:0], size)[:0:size])
 		// If a frame does not state its size, a block that doesn't fit gives other errors.
