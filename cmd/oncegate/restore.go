@@ -127,7 +127,7 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 	if err != nil {
 		return none, err
 	}
-	job := restore.Job{Send: func([]deadletter.Message) error { return nil }}
+	job := restore.Job{Send: sendNothing}
 	job.By, err = f.identity()
 	if err != nil {
 		return none, err
@@ -170,6 +170,8 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 	return verifyRestored(ctx, client, &job, result)
 }
 
+func sendNothing([]deadletter.Message) error { return nil }
+
 // leadsToOncegate reports whether one of the addresses is an Oncegate's.
 func leadsToOncegate(ctx context.Context, up upstream.Config) bool {
 	up.ClientID, up.Idempotence = wire.Checker, upstream.ByBrokers
@@ -195,7 +197,7 @@ func verifyRestored(ctx context.Context, client *kgo.Client, job *restore.Job, r
 	}
 	missing := result.Restored - int(endsOf(after)-endsOf(job.Topic))
 	if job.By != nil {
-		job.Topic, job.Send = after, nil
+		job.Topic, job.Send = after, sendNothing
 		again, err := job.Run(ctx)
 		if err != nil {
 			return result, err

@@ -23,7 +23,7 @@ import (
 // Then come the notes, 376 bytes each:
 //
 //	  0  state       uint32, see below
-//	  4  sum         uint32, the checksum of the bytes from 24 on
+//	  4  sum         uint32, the checksum of the bytes from 24 on; see Dependent
 //	  8  offset      int64, where the batch is in the log; −1 if that is not known
 //	 16  stored      int64, offset XOR magic if the batch is stored; otherwise anything else
 //	 24  order       uint64; later notes have higher numbers
@@ -111,8 +111,13 @@ const Alone Position = 0
 // the first, and for one that was not joined.
 func InChain(before int32) Position { return Position(before) + 1 }
 
+// Dependent is added to the position of a batch that was joined, or sent behind others in flight. Releases before 0.5.0
+// would take its refusal for proof that its slot is filled, and its retries would fail for ever. So such a note has
+// another checksum, and they don't use the file.
+const Dependent Position = 1 << 31
+
 // Before is the reverse of InChain. It returns 0 for Alone.
-func (p Position) Before() int32 { return int32(max(p, 1) - 1) }
+func (p Position) Before() int32 { return int32(max(p&^Dependent, 1) - 1) }
 
 func noteAt(i uint64) int { return headerBytes + int(i)*noteBytes }
 
@@ -121,5 +126,5 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
 func (f *fixed) checksum() uint32 {
-	return checksum(unsafe.Slice((*byte)(unsafe.Pointer(f)), unsafe.Sizeof(*f)))
+	return checksum(unsafe.Slice((*byte)(unsafe.Pointer(f)), unsafe.Sizeof(*f))) ^ uint32(f.Position&Dependent)
 }

@@ -17,6 +17,7 @@ import (
 type trap struct {
 	at            faults.Moment
 	sprung, freed chan struct{}
+	free          func()
 }
 
 func (s *stage) watch(p faults.Passage) {
@@ -26,17 +27,23 @@ func (s *stage) watch(p faults.Passage) {
 	}
 }
 
+// setTrap stops the next batch at a moment of its way, until the trap is freed or the test ends.
+func (s *stage) setTrap(t *testing.T, at faults.Moment) *trap {
+	trap := &trap{at: at, sprung: make(chan struct{}), freed: make(chan struct{})}
+	trap.free = sync.OnceFunc(func() { close(trap.freed) })
+	t.Cleanup(trap.free)
+	s.trap.Store(trap)
+	return trap
+}
+
 // hold sends a message, and stops it at a moment of its way until free is called, or the test ends.
 func (s *stage) hold(t *testing.T, m message, at faults.Moment) (leave func() error, free func()) {
-	trap := &trap{at, make(chan struct{}), make(chan struct{})}
-	free = sync.OnceFunc(func() { close(trap.freed) })
-	t.Cleanup(free)
-	s.trap.Store(trap)
+	trap := s.setTrap(t, at)
 	c := dial(t, s.Bootstrap())
 	_, err := c.Send(produce(m.topic, m.batch()))
 	must(t, err)
 	<-trap.sprung
-	return c.Close, free
+	return c.Close, trap.free
 }
 
 // miss stores a message whose client leaves before the answer. A metric shows when Oncegate has

@@ -240,3 +240,32 @@ func (k *cluster) restore(t *testing.T, topic string, log []byte, withProducers 
 		}
 	}
 }
+
+// This tree is killed while a joined batch is stored, but unanswered. The newest release can't find its later parts in
+// the log, and must not refuse their retries for ever.
+func TestTheWayBackWithAJoinedBatch(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "stored.zip")
+	part := func(value string) message { return message{topic: unanswered.topic, value: value} }
+	st := story{write: func(t *testing.T, s *stage) {
+		c := dial(t, s.Bootstrap())
+		first := s.setTrap(t, faults.Asked)
+		for _, value := range []string{"a", "b", "c"} {
+			_, err := c.Send(produce(unanswered.topic, part(value).batch()))
+			must(t, err)
+		}
+		<-first.sprung
+		await(t, "all have arrived", func() bool { return s.Metric(t, "oncegate_in_flight_requests") == 3 })
+		answer := s.setTrap(t, faults.Answered)
+		first.free()
+		<-answer.sprung
+		joined := s.setTrap(t, faults.Answered)
+		answer.free()
+		<-joined.sprung
+	}}
+	st.record(t, current(t), path)
+	s := st.replay(t, released(t, releases[len(releases)-1]), path, true)
+	if code, _ := try(t, s.Bootstrap(), part("c")); code != 0 {
+		t.Errorf("the retry gets the error %d", code)
+	}
+}

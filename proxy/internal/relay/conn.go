@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
@@ -48,7 +49,13 @@ func (c conn) Queued(i int) *step.Request {
 func (c conn) HasUpstream() bool { return c.s.up.conn != nil }
 func (c conn) GiveUp()           { c.s.giveUp() }
 
-func (c conn) Post(request []byte, correlationID int32) { c.s.up.queue(nil, correlationID, request) }
+func (c conn) Post(request []byte, chunk *frame.Chunk, correlationID int32) {
+	c.s.up.queue(nil, correlationID, request)
+	if chunk != nil {
+		chunk.Retain()
+		c.s.up.held = append(c.s.up.held, chunk)
+	}
+}
 
 func (c conn) CutUpstream() {
 	if up := c.s.up.conn; up != nil {

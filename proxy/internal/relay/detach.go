@@ -31,6 +31,7 @@ func (u *uplink) handOver() (isDetached bool) {
 	defer s.mu.Unlock()
 	// What was not written yet counts as lost, too, since the writer's requests can't be told from the others there.
 	clear(u.unsent)
+	u.held = release(u.held)
 	u.unsent, u.renewal.unwritten = u.unsent[:0], 0
 	for range u.requests.size {
 		if f := u.requests.pop(); f.p != nil {
@@ -81,13 +82,13 @@ func (u *uplink) askElsewhere(p *pending) {
 	}()
 }
 
-// askAnyBroker returns the response to a request, with its length prefix. It tries until GiveUp.
+// askAnyBroker returns the response to a request, with its length prefix. It tries for as long as the writer does.
 func (s *Session) askAnyBroker(request []byte) ([]byte, error) {
 	h, req, err := wire.DecodeRequest(request)
 	if err != nil {
 		return nil, err
 	}
-	deadline := time.Now().Add(s.cfg.GiveUp)
+	deadline := time.Now().Add(s.pipe.Writers().Patience())
 	var pauses backoff.Pauses
 	for {
 		resp, err := s.cfg.Cluster.Ask(req, false)

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -165,7 +166,12 @@ func (u *uplink) sendAgain(up net.Conn, ends time.Time) bool {
 		return false
 	}
 	var segments [][]byte
+	var held []*frame.Chunk
 	for f := range u.written() {
+		if c := f.p.Chunk; c != nil {
+			c.Retain()
+			held = append(held, c)
+		}
 		segments = append(segments, f.p.Sent)
 		f.p.Resent = true
 	}
@@ -176,6 +182,7 @@ func (u *uplink) sendAgain(up net.Conn, ends time.Time) bool {
 	// The caller has to read responses meanwhile. Otherwise a large one could stall both sides.
 	go func() {
 		defer u.mu.Unlock()
+		defer release(held)
 		if _, err := u.writer.Write(up, segments); err != nil {
 			up.Close()
 		}

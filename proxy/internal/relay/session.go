@@ -189,6 +189,7 @@ func (s *Session) tearDown() {
 	}
 	s.pipe.Writers().Close()
 	s.mu.Lock()
+	s.up.held = release(s.up.held)
 	left := make([]*pending, 0, s.pending.size)
 	for s.pending.size > 0 {
 		left = append(left, s.pending.pop())

@@ -20,14 +20,15 @@ import (
 
 // uplink is a session's connection to its broker.
 type uplink struct {
-	s        *Session
-	mu       chanMutex     // serialises writing, connecting and sending again
-	conn     net.Conn      // nil before the first request, and while isDetached is set; changed under mu and the session's mu
-	done     chan struct{} // closed when the response goroutine has ended; nil before the first connection
-	writing  [][]byte      // segments that are being written; swapped with unsent
-	writer   frame.Writer
-	wasReset atomic.Bool // a write has found conn reset; the kernel tells that only once
-	gaveUp   atomic.Bool // the broker has been silent for too long; see watchdog.go
+	s         *Session
+	mu        chanMutex      // serialises writing, connecting and sending again
+	conn      net.Conn       // nil before the first request, and while isDetached is set; changed under mu and the session's mu
+	done      chan struct{}  // closed when the response goroutine has ended; nil before the first connection
+	writing   [][]byte       // segments that are being written; swapped with unsent
+	spareHeld []*frame.Chunk // swapped with held
+	writer    frame.Writer
+	wasReset  atomic.Bool // a write has found conn reset; the kernel tells that only once
+	gaveUp    atomic.Bool // the broker has been silent for too long; see watchdog.go
 
 	isWriting  atomic.Bool // segments are being written
 	isFlushDue atomic.Bool // a goroutine is about to call flush
@@ -39,6 +40,7 @@ type uplink struct {
 	elsewhere   int              // how many requests another broker is to answer
 	passesAcks0 bool             // a request without a response was forwarded
 	unsent      [][]byte         // requests that are buffered but not written yet
+	held        []*frame.Chunk   // the memory of the writer's requests among them
 	lastIsAcks0 bool             // the last forwarded request gets no response (acks=0)
 	// writesForAcks0 is set while Oncegate checks and writes the batches of a client with acks=0. It then
 	// waits and retries, which that client would not do. It stays set while more requests wait.
@@ -86,7 +88,8 @@ func (u *uplink) flush() {
 	if err := u.connectOnce(); err != nil {
 		return
 	}
-	segments := u.takeUnsent()
+	segments, held := u.takeUnsent(u.spareHeld)
+	defer func() { u.spareHeld = release(held) }()
 	defer u.isWriting.Store(false)
 	if _, err := u.writer.Write(u.conn, segments); err != nil {
 		if peer.IsReset(err) { // later writes fail with another error, and must not clear it
@@ -96,6 +99,15 @@ func (u *uplink) flush() {
 	}
 }
 
+// release releases some chunks, and returns the empty list.
+func release(chunks []*frame.Chunk) []*frame.Chunk {
+	for _, c := range chunks {
+		c.Release()
+	}
+	clear(chunks)
+	return chunks[:0]
+}
+
 func (u *uplink) hasUnsent() bool {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
@@ -103,15 +115,16 @@ func (u *uplink) hasUnsent() bool {
 }
 
 // takeUnsent returns the buffered requests, which count as written from now on; mu is held.
-func (u *uplink) takeUnsent() (segments [][]byte) {
+func (u *uplink) takeUnsent(spare []*frame.Chunk) (segments [][]byte, held []*frame.Chunk) {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
 	u.s.watch.Forward(u.s.cfg.Clock)
 	segments = u.unsent
 	u.unsent, u.writing = u.writing[:0], segments
+	held, u.held = u.held, spare
 	u.renewal.unwritten = 0
 	u.isWriting.Store(true)
-	return segments
+	return segments, held
 }
 
 // ensureConnected makes sure that there is an upstream connection before a batch is decided on.
@@ -195,12 +208,13 @@ var errOtherCluster = errors.New("the broker belongs to another cluster now")
 // takeAhead returns the buffered requests if they may be written while connecting, and otherwise nil; mu is held.
 func (u *uplink) takeAhead() []byte {
 	u.s.mu.Lock()
-	areHarmless := u.requests.size > 0 && u.requests.at(0).p.key == int16(kmsg.ApiVersions) && u.anyBrokerAnswers()
+	areHarmless := u.requests.size > 0 && u.anyBrokerAnswers() && u.requests.at(0).p.key == int16(kmsg.ApiVersions)
 	u.s.mu.Unlock()
 	if !areHarmless {
 		return nil
 	}
-	segments := u.takeUnsent()
+	segments, held := u.takeUnsent(nil)
+	defer release(held)
 	defer u.isWriting.Store(false)
 	defer clear(segments)
 	return bytes.Join(segments, nil)

@@ -22,7 +22,10 @@ type silence struct {
 // While the client waits, Oncegate waits, too. The broker may be slow, or may throttle the client,
 // and only the client knows how long that may take.
 func (s *Session) watchBroker(now int64, budgetAwaited bool) {
-	limit := now - int64(s.cfg.GiveUp)
+	limit := now - int64(s.pipe.Writers().Patience())
+	if budgetAwaited {
+		limit = now - int64(s.cfg.GiveUp)
+	}
 	s.mu.Lock()
 	ending := s.isFinished() // only the end of the connection is missing; see peer.EndRequests
 	if s.responseCount != s.silence.responseCount || s.pending.size == 0 && !ending || s.awaitsRoom.Load() {

@@ -288,3 +288,15 @@ func (s *Set) Look(f func(roster.Line, roster.Entry)) {
 		}
 	}
 }
+
+// unheardPatience is how long libraries keep their messages if no broker can be reached.
+const unheardPatience = 5 * time.Minute
+
+// Patience returns how long the set's parts may wait for a leader. A client with acks=0 can't take them back, and with
+// Kafka alone it would have kept them. Any goroutine may call it.
+func (s *Set) Patience() time.Duration {
+	if s.hasUnheard.Load() {
+		return max(s.cfg.GiveUp, unheardPatience)
+	}
+	return s.cfg.GiveUp
+}

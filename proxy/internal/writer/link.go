@@ -116,7 +116,7 @@ func (l *link) produceVersion(ofClient int16) int16 {
 func (l *link) post(f *flight, request []byte) {
 	l.flights = append(l.flights, f)
 	if l.isHome {
-		l.set.conn.Post(request, f.correlationID)
+		l.set.conn.Post(request, f.chunk, f.correlationID)
 		l.set.posted = true
 		return
 	}

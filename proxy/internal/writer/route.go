@@ -166,14 +166,14 @@ func (w *Writer) followHint(d *wire.Details) bool {
 
 func addr(host string, port int32) string { return net.JoinHostPort(host, strconv.Itoa(int(port))) }
 
-// giveUpIfLate ends a writer's attempts after GiveUp, and reports whether it did. The client gets the broker's last
+// giveUpIfLate ends a writer's attempts after Patience, and reports whether it did. The client gets the broker's last
 // error. If no broker was reached, its connection is closed, as Kafka's would be.
 func (s *Set) giveUpIfLate(w *Writer, now int64) bool {
-	if w.troubleSince == 0 || s.isAbandoned || now-w.troubleSince < int64(s.cfg.GiveUp) || w.core.InFlight() > 0 {
+	if w.troubleSince == 0 || s.isAbandoned || now-w.troubleSince < int64(s.Patience()) || w.core.InFlight() > 0 {
 		return false
 	}
 	s.cfg.Stats.GaveUp.Add(1)
-	s.client.Log().Warn("gave up on unanswered requests; the client has to send again", zap.Duration("after", s.cfg.GiveUp))
+	s.client.Log().Warn("gave up on unanswered requests; the client has to send again", zap.Duration("after", s.Patience()))
 	if w.refusal != nil {
 		s.fail(w, *w.refusal)
 		return true
@@ -292,7 +292,7 @@ func (s *Set) learn(meta *kmsg.MetadataResponse, matches func(*Writer) bool) {
 				s.failUnlessInFlight(w, code)
 			case meta.Version >= withLeaderEpochs && p.LeaderEpoch < w.leaderEpoch && w.attempts < maxStaleLookups:
 			default:
-				if !s.follow(w, p, meta) {
+				if !s.follow(w, p, meta) && w.unheard == 0 {
 					leaderless = append(leaderless, w)
 				}
 			}

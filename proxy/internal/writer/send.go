@@ -139,6 +139,7 @@ func (s *Set) stamp(w *Writer, parts []core.Part[*Part]) {
 		s.setWaiting(p, false)
 		if p.Origin == core.Fresh {
 			p.Stamp, p.Before, p.Near = parts[i].Stamp, parts[i].Before, w.lastOffset
+			p.IsAlone = len(parts) == 1 && w.core.Parts()[0].Of == p
 			writeStamp(p.Batch, p.Stamp)
 			s.owner.Stamped(p)
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -83,7 +84,7 @@ type noConn struct {
 
 func (c *noConn) GiveUp()                                    { c.giveUp() }
 func (*noConn) HasUpstream() bool                            { return false }
-func (*noConn) Post([]byte, int32)                           {}
+func (*noConn) Post([]byte, *frame.Chunk, int32)             {}
 func (*noConn) CutUpstream()                                 {}
 func (*noConn) HasNoTimeFor(time.Duration) bool              { return false }
 func (*noConn) FlushSoon()                                   {}

@@ -41,8 +41,8 @@ type Config struct {
 type Conn interface {
 	sync.Locker
 	// Post queues a request for the client's own broker. The response must be passed to HomeAnswered, or the end of
-	// the connection to HomeLost. The lock is held.
-	Post(request []byte, correlationID int32)
+	// the connection to HomeLost. chunk holds the request, unless it is nil. The lock is held.
+	Post(request []byte, chunk *frame.Chunk, correlationID int32)
 	// HasUpstream reports whether Post may be called. The lock is held.
 	HasUpstream() bool
 	// CutUpstream closes the connection to the client's own broker. The lock is held.
@@ -89,10 +89,11 @@ type Part struct {
 	// AcksRaised is set if the client has asked for less than Acks.
 	AcksRaised bool
 
-	Origin core.Origin
-	Stamp  core.Stamp
-	Before int32 // how many records of its joined batch come before it
-	Near   int64 // its offset is not below this one; −1 if that is not known
+	Origin  core.Origin
+	Stamp   core.Stamp
+	Before  int32 // how many records of its joined batch come before it
+	IsAlone bool  // it is not joined, and was the oldest unanswered part when it was stamped
+	Near    int64 // its offset is not below this one; −1 if that is not known
 
 	To Target // Add sets it
 	Result
@@ -160,10 +161,11 @@ type Set struct {
 	owner  Owner // nil if there is no client
 
 	// writers is changed only by the goroutine that reads the requests, which may read it without the lock.
-	writers map[topics.Partition]*Writer
-	last    *Writer // the result of the last Find
-	swept   int     // how many writers the last sweep has left
-	used    atomic.Bool
+	writers    map[topics.Partition]*Writer
+	last       *Writer // the result of the last Find
+	swept      int     // how many writers the last sweep has left
+	used       atomic.Bool
+	hasUnheard atomic.Bool // a part with acks=0 was added
 
 	busy  []*Writer // those that have parts
 	ready []*Writer // those that may be able to send
@@ -266,6 +268,7 @@ func (s *Set) Add(w *Writer, p *Part) {
 	w.used = s.cfg.Clock.Seconds()
 	if p.isUnheard() {
 		w.unheard++
+		s.hasUnheard.Store(true)
 	}
 	if w.busyAt < 0 {
 		w.busyAt, s.busy = len(s.busy), append(s.busy, w)
@@ -314,6 +317,8 @@ const (
 	trustedIdleness = 10 * time.Minute
 
 	codecBits = 7 // of a batch's attributes
+	// maxCompressedParts limits the time for joining, during which the connection is locked.
+	maxCompressedParts = 256
 )
 
 // describe returns what the core needs to know of a part.
@@ -328,8 +333,11 @@ func (s *Set) describe(p *Part) core.Part[*Part] {
 		Of: p, Origin: p.Origin, Records: h.RecordCount, Bytes: len(p.Batch), Compressed: h.Attributes&codecBits != 0,
 		Remembered: since + int64(max(0, min(left, trustedIdleness))), Stamp: p.Stamp, Before: p.Before,
 	}
-	if h.Attributes&^codecBits != 0 {
+	switch {
+	case h.Attributes&^codecBits != 0:
 		c.MaxParts = 1
+	case c.Compressed:
+		c.MaxParts = maxCompressedParts
 	}
 	return c
 }

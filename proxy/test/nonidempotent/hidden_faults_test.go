@@ -152,3 +152,22 @@ func TestBacklogOfAClientThatGivesUp(t *testing.T) {
 		})
 	}
 }
+
+// No broker leads for longer than Oncegate tries for other clients. One with acks=0 can't send again.
+func TestLongOutageWithoutAcks(t *testing.T) {
+	t.Parallel()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		const giveUp = 25 * time.Second
+		r, until := b.NewRig(func(c *proxy.Config) { c.RaiseAcks0, c.GiveUp = true, giveUp }), time.Now().Add(3*giveUp)
+		c := r.Dial(t)
+		c.WarmUp()
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.Broker.KeepControl()
+			return Refusal(req, wire.NotLeaderOrFollower), nil, time.Now().Before(until)
+		})
+		c.SendAtOnce(Singles(0, -1, "a b c"))
+		c.Conn.Close()
+		time.Sleep(4 * giveUp)
+		Expect(t, "log", r.Dial(t).Values(), "wabc")
+	})
+}

@@ -37,7 +37,11 @@ func (s *Step) Stamped(part *writer.Part) {
 		if topic.ID == [16]byte{} {
 			topic = s.client.Topics.Describe([]byte(topic.Name), topic.ID)
 		}
-		s.cfg.Receipts.Sending(&st.Batch, journal.InChain(part.Before), topic, time.Now().UnixMilli(), mayResend, part.Batch, part.Chunk)
+		at := journal.InChain(part.Before)
+		if !part.IsAlone {
+			at |= journal.Dependent
+		}
+		s.cfg.Receipts.Sending(&st.Batch, at, topic, time.Now().UnixMilli(), mayResend, part.Batch, part.Chunk)
 	}
 	if s.client.MissesRecorded.Load() { // nobody waits for this connection's lock any more
 		s.ReadMissed(s.missOne(p, part.Index))
