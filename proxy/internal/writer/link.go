@@ -29,8 +29,9 @@ type link struct {
 	isOpen bool
 	isOver bool // it takes no more requests
 
-	flights  []*flight // without a response, oldest first
-	next     *flight   // the Produce request that is being built
+	flights  []*flight        // without a response, oldest first
+	next     *flight          // the Produce request that is being built
+	inNext   map[address]bool // its partitions; see admits
 	response wire.ProduceResponse
 
 	// The other fields are for a set's own connections.

@@ -66,7 +66,7 @@ func (s *Set) build(l *link, out outgoing) {
 		first := &f.batches[0]
 		isAlike := first.writer.Version == out.writer.Version && first.acks() == out.acks()
 		isFull := f.bytes >= maxRequestBytes && first.first.Request != out.first.Request
-		if !isAlike || isFull {
+		if !isAlike || isFull || !l.admits(out.writer) {
 			s.postBuilt(l)
 		}
 	}
@@ -75,6 +75,36 @@ func (s *Set) build(l *link, out outgoing) {
 	}
 	l.next.batches = append(l.next.batches, out)
 	l.next.bytes += len(out.records)
+}
+
+// address is a partition as a broker sees it.
+type address struct {
+	name  string
+	id    [16]byte // only if the name is unknown
+	index int32
+}
+
+func (w *Writer) address() address {
+	if w.Name == "" {
+		return address{id: w.TopicID, index: w.Index}
+	}
+	return address{name: w.Name, index: w.Index}
+}
+
+// admits reports whether the next request, which has a batch already, may also have one of w. Several writers can
+// have one partition: those of an earlier process's clients, or those of a topic and of its successor. Kafka would
+// store only one of their batches, and acknowledge all.
+func (l *link) admits(w *Writer) bool {
+	if len(l.next.batches) == 1 {
+		if l.inNext == nil {
+			l.inNext = make(map[address]bool)
+		}
+		clear(l.inNext)
+		l.inNext[l.next.batches[0].writer.address()] = true
+	}
+	isThere := l.inNext[w.address()]
+	l.inNext[w.address()] = true
+	return !isThere
 }
 
 func (out *outgoing) acks() int16 {

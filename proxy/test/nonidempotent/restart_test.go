@@ -175,3 +175,21 @@ func TestBatchByTopicIDIsSentAfterAKill(t *testing.T) {
 	second := first.Kill(t)
 	Expect(t, "a newer message", second.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "x", 20))), []Answer{{0, 0, 1}})
 }
+
+// Several clients have a batch for one partition in flight at a kill. Of a request that names a partition twice, Kafka
+// stores only one batch.
+func TestKilledWithSeveralClientsOfAPartition(t *testing.T) {
+	t.Parallel()
+	first, _, handled := NewUnanswered(t, []bool{false, false, false})
+	for _, name := range []string{"a", "b", "c"} {
+		first.DialAs(t, first.Addr().String(), name).Send(ProduceRequest(9, 1, Plain(0, name, 7)))
+	}
+	Eventually(t, "all are on their way", handled)
+	first.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		first.Broker.KeepControl()
+		Expect(t, "batches in a request", len(req.(*kmsg.ProduceRequest).Topics[0].Partitions), 1)
+		return nil, nil, false
+	})
+	second := first.Kill(t)
+	Eventually(t, "all are stored", func() bool { return second.Stats().Rescued.Load() == 3 })
+}
