@@ -42,6 +42,9 @@ type producer struct {
 	newest int16
 
 	left map[topics.Partition]core.Sequence // by the writers of earlier connections
+
+	storedIn map[uint32]bool // the handles of the topics that have its batches
+	checked  uint64          // topics.Table.Version when all of them were last seen in use
 }
 
 // naming says how a request's topics were turned into handles.
@@ -71,6 +74,22 @@ func (p *producer) forget() { p.naming = &naming{handles: math.MaxUint64} }
 // isWorn reports whether the epochs are about to run out. reserve is how many should be left.
 func (p *producer) isWorn(reserve int16) bool { return p.newest >= math.MaxInt16-reserve }
 
+// hasLostTopic reports whether a topic with the producer's batches is gone. That may be the only sign of a wiped
+// cluster.
+func (p *producer) hasLostTopic() bool {
+	version := p.topics.Version()
+	if version == p.checked {
+		return false
+	}
+	for topic := range p.storedIn {
+		if !p.topics.InUse(topic) {
+			return true
+		}
+	}
+	p.checked = version
+	return false
+}
+
 // handOn gives a new writer the sequence numbers that an earlier one has left. p may be nil.
 func (p *producer) handOn(w *Writer) {
 	if p == nil {
@@ -86,7 +105,7 @@ func (p *producer) handOn(w *Writer) {
 // same number is given out again.
 func (s *Set) isValid(p *producer) bool {
 	switch {
-	case p == nil || p.topics != s.client.Topics || p.isWorn(1000):
+	case p == nil || p.topics != s.client.Topics || p.isWorn(1000) || p.hasLostTopic():
 		return false
 	case p.KnownTopic != 0:
 		return p.topics.InUse(p.KnownTopic)
@@ -133,7 +152,10 @@ func (s *Set) newProducer(lease func() (Lease, error)) (*producer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &producer{Lease: l, topics: s.client.Topics, connGeneration: generation, user: s.client.User, shared: l.Epoch, newest: l.Epoch}, nil
+	return &producer{
+		Lease: l, topics: s.client.Topics, connGeneration: generation, user: s.client.User, shared: l.Epoch, newest: l.Epoch,
+		storedIn: make(map[uint32]bool),
+	}, nil
 }
 
 // replaceProducer makes p the producer for all new epochs. The lock is held.

@@ -194,6 +194,9 @@ func (s *Set) unstamp(p *Part) {
 func (s *Set) noteStored(w *Writer, p *Part) {
 	w.route.noteProgress()
 	w.stored++
+	if p.Origin == core.Fresh && p.Stamp.First == 0 {
+		w.producer.storedIn[w.Topic], w.producer.checked = true, 0
+	}
 	s.storedAt = w.core.LastSentAt()
 	s.isFar = w.core.RoundTrip() >= core.FarRoundTrip
 	if p.Origin == core.Fresh && p.Response.BaseOffset >= 0 {
