@@ -68,7 +68,7 @@ func (s *Pipeline) Decide(p *step.Request) error {
 	if err := s.confirmTopics(p); err != nil {
 		return err
 	}
-	if err := s.stamping.LeaveOutRetries(p); err != nil {
+	if err := s.stamping.LeaveOutRetries(p, s.keying.Memory() > 0); err != nil {
 		return err
 	}
 	if s.cfg.Keys != nil && !p.Acks0 {

@@ -116,12 +116,10 @@ func (s *Set) isValid(p *producer) bool {
 // NeedsProducer reports whether EnsureProducer must be called before a writer gets a part. w is nil for a new
 // writer. A topic id proves that a writer's cluster is still the same.
 func (s *Set) NeedsProducer(w *Writer) bool {
-	if w != nil && w.TopicID != [16]byte{} && !s.client.SASLPassthrough.Load() {
-		return false
-	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	return !s.isValid(s.producer)
+	isProven := w != nil && w.producer != nil && w.TopicID != [16]byte{} && !s.client.SASLPassthrough.Load()
+	return !isProven && !s.isValid(s.producer)
 }
 
 // EnsureProducer gives the set a valid producer id. It calls lease if none is free. confirmed has the handles of the

@@ -113,8 +113,9 @@ func (s *Step) NeedsStamps(p *step.Request) bool {
 }
 
 // LeaveOutRetries runs before all other steps. In batches without a producer id, it leaves out the records
-// that are retries of stored ones. If it shortens a batch, p.Frame is a new frame afterwards.
-func (s *Step) LeaveOutRetries(p *step.Request) error {
+// that are retries of stored ones. If it shortens a batch, p.Frame is a new frame afterwards. hasIDs is
+// set if a rule will take batches of p.
+func (s *Step) LeaveOutRetries(p *step.Request, hasIDs bool) error {
 	if s.ask.Unstampable() || !s.NeedsStamps(p) {
 		return nil
 	}
@@ -133,7 +134,8 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 		return nil
 	}
 	// Get a producer id before anything is changed. If there is none, the request is forwarded unchanged.
-	if isOpen, err := s.openWriters(p); !isOpen {
+	// Batches with ids use other producer ids, and must not wait for this one.
+	if isOpen, err := s.openWriters(p, !hasIDs); !isOpen {
 		return err
 	}
 	for _, o := range others {
@@ -173,7 +175,7 @@ func (s *Step) Take(p *step.Request) error {
 	if !s.hasUnstamped(p) {
 		return nil
 	}
-	if isOpen, err := s.openWriters(p); !isOpen {
+	if isOpen, err := s.openWriters(p, true); !isOpen {
 		return err
 	}
 	for i := range p.Batches {
@@ -190,13 +192,13 @@ func (s *Step) Take(p *step.Request) error {
 }
 
 // openWriters sets taken. If it returns false, the batches are left unstamped, or have got an error.
-func (s *Step) openWriters(p *step.Request) (isOpen bool, err error) {
+func (s *Step) openWriters(p *step.Request, needsID bool) (isOpen bool, err error) {
 	for {
 		// A topic may have got another handle while a step was waiting.
 		if s.handlesVersion != s.client.Topics.Version() {
 			s.findPlaces(p)
 		}
-		err = s.tryOpenWriters(p)
+		err = s.tryOpenWriters(p, needsID)
 		switch {
 		case err == ask.ErrUnstampable && !s.hasRetries(p):
 			s.leaveUnstamped(p)
@@ -209,7 +211,7 @@ func (s *Step) openWriters(p *step.Request) (isOpen bool, err error) {
 	}
 }
 
-func (s *Step) tryOpenWriters(p *step.Request) error {
+func (s *Step) tryOpenWriters(p *step.Request, needsID bool) error {
 	clear(s.taken)
 	s.taken = s.taken[:0]
 	for i := range p.Batches {
@@ -220,7 +222,7 @@ func (s *Step) tryOpenWriters(p *step.Request) error {
 		part := &s.view.Partitions[i]
 		at := topics.Partition{Topic: p.Stamps[i].Place.Topic, Index: part.Index}
 		w := s.set.Find(at)
-		if s.set.NeedsProducer(w) {
+		if needsID && s.set.NeedsProducer(w) {
 			if err := s.set.EnsureProducer(s.ask.Confirmed(), s.lease); err != nil {
 				return err
 			}
