@@ -42,6 +42,8 @@ type clientPart struct {
 }
 
 type clientBatch struct {
+	stamp [2]int64 // the producer id and epoch with which it was last forwarded
+
 	c      *client
 	part   *clientPart
 	place  int // index in part.batches

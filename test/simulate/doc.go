@@ -23,7 +23,7 @@
 //   - twice: the log has no more copies than the clients have meant to store, apart from the
 //     duplicates that the promise allows (receipts_test.go).
 //   - failed: if a client got an error for a batch, the proxy doesn't send it to a broker any
-//     more, unless the client retries it.
+//     more, unless the client retries it. One that was appended may go again with its old stamp.
 //   - order, old: a producer's records are stored in its order, and the last value of a key is not
 //     older than the one that was acknowledged last.
 //   - offset, early: when a record is acknowledged, it is in the log, at the offset that the

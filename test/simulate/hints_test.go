@@ -51,7 +51,8 @@ func TestStreamOrderAfterALeaderHint(t *testing.T) {
 	})
 }
 
-// A former leader has stored a joined batch, and its parts are retried one by one. The search for it must not read what
+// A former leader has stored a joined batch, and its parts are retried one by one. After an election, the batch is
+// sent again, and needs no search. Otherwise the search must not read what
 // was written long before, since each MiB takes a round trip. After a kill, only the batch's timestamps say where it is.
 func TestSearchSkipsABusyPartitionsPast(t *testing.T) {
 	for name, action := range map[string]action{"an election": elect, "a kill": killProxy} {
@@ -69,7 +70,7 @@ func TestSearchSkipsABusyPartitionsPast(t *testing.T) {
 				t.Fatalf("%v%s", p, w.report())
 			}
 			reads := strings.Count(strings.Join(w.trace, "\n"), ": Fetch,")
-			if reads < 1 || reads > 3 { // a new process reads the oldest place, the likely one, and the log append time
+			if (reads > 0) != (action == killProxy) || reads > 3 { // a new process reads the oldest place, the likely one, and the log append time
 				t.Errorf("the log was read %d times", reads)
 			}
 		})

@@ -108,7 +108,8 @@ func (a *request) wrote(frame []byte) {
 }
 
 // forwards checks a Produce request that the proxy sends to a broker. It must not contain a batch for
-// which the client got an error, unless the client has retried it.
+// which the client got an error, unless the client has retried it. But a batch that was appended before its
+// error is finished with its old stamp, ahead of the client's next one.
 func (w *world) forwards(h *wire.RequestHeader, frame []byte) {
 	req := kmsg.NewPtrProduceRequest()
 	req.SetVersion(h.Version)
@@ -121,12 +122,16 @@ func (w *world) forwards(h *wire.RequestHeader, frame []byte) {
 			if isProbe(p.Records) {
 				continue
 			}
+			header, _ := wire.PeekBatch(p.Records)
 			for _, v := range values(p.Records) {
 				b := w.unique[v]
 				if b == nil || len(b.came) == 0 {
 					continue
 				}
-				if last := b.came[len(b.came)-1]; last.received && last.codes[p.Partition] != 0 {
+				last, stamp := b.came[len(b.came)-1], [2]int64{header.ProducerID, int64(header.ProducerEpoch)}
+				isFinished := last.codes[p.Partition] == codeNotEnoughAfter && b.stamp == stamp
+				b.stamp = stamp
+				if last.received && last.codes[p.Partition] != 0 && !isFinished {
 					w.violate("failed: %s is sent to a broker after the client got error %d for it", b, last.codes[p.Partition])
 				}
 			}
