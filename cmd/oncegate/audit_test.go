@@ -227,3 +227,17 @@ func TestAuditAfterRetention(t *testing.T) {
 		t.Errorf("exit code %d\n%s%s", run.code, run.stdout, run.stderr)
 	}
 }
+
+// A record key that is deleted twice is no duplicate, unless the user asks for equal content.
+func TestAuditOfTwoTombstones(t *testing.T) {
+	broker, key := auditBroker(t, "rows"), []byte("k")
+	produceForAudit(t, auditProducer(t, broker), "rows",
+		kgo.Record{Key: key, Value: []byte("1")}, kgo.Record{Key: key}, kgo.Record{Key: key, Value: []byte("2")}, kgo.Record{Key: key})
+	for flags, want := range map[string]int{"": 0, "--by content": 1} {
+		var out strings.Builder
+		args := append([]string{"audit", "--brokers", broker, "--topic", "rows"}, strings.Fields(flags)...)
+		if code := run(t.Context(), args, &out, &out); code != want {
+			t.Errorf("%q: exit code %d:\n%s", flags, code, &out)
+		}
+	}
+}

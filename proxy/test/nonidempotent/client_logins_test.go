@@ -1,12 +1,10 @@
 package nonidempotent_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -18,7 +16,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/tap"
 )
 
 // The broker's answer is lost, and with it the connection that only the client can log in to.
@@ -233,37 +230,6 @@ func TestBrokerThatClosesAtInitProducerID(t *testing.T) {
 		Expect(t, "answer", r.Dial(t).As("alice", "apple").Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{0, 0, i}})
 	}
 	r.Logged(t, "forwarded without protection")
-}
-
-// A broker closes a user's connections for the request before InitProducerId. Other users must keep their protection.
-func TestClosedConnectionsOfAnotherUser(t *testing.T) {
-	t.Parallel()
-	broker := Guarded(t, Users()...)
-	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-		if x.Key == kmsg.Produce && bytes.Contains(x.Request, []byte("nowhere")) {
-			time.Sleep(50 * time.Millisecond) // the next request is on its way by then
-			x.Cut()
-			return
-		}
-		x.Pass()
-	}))
-	r := NewRigBefore(t, broker, []string{addr}, ByHeader)
-	r.BrokerAddr = r.Addr().String()
-	for n := range 2 * endpoint.BreakerThreshold {
-		c := r.Dial(t).As("root", "cherry")
-		withID := func(id string) *kmsg.ProduceRequest { // each one in flight needs another producer id
-			b := WithIDs(0, fmt.Sprint(id, n))
-			b.Large = true
-			return ProduceRequest(9, 1, b)
-		}
-		c.Produce(withID("a"))
-		refused := ProduceRequest(9, 0, Plain(0, "x", 1))
-		refused.Topics[0].Topic = "nowhere"
-		c.SendAtOnce([]*kmsg.ProduceRequest{refused, withID("b"), withID("c")})
-		c.MustBeClosed()
-	}
-	r.As(t, "alice", "apple")
-	Expect(t, "messages", r.Logs.FilterMessageSnippet("forwarded without protection").Len(), 0)
 }
 
 // A broker gives a user a producer id, but refuses its batches because of it. The client would

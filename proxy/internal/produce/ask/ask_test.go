@@ -1,11 +1,13 @@
 package ask_test
 
 import (
+	"net"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	. "github.com/oncegate/oncegate/proxy/internal/produce/steptest"
 )
@@ -82,4 +84,17 @@ func TestInitProducerIDIsRepeatedOnlyAfterARetriableError(t *testing.T) {
 		Expect(t, "it has an id", id == 7, want == nil)
 		Expect(t, "stamping has stopped", c.Ask.Unstampable(), want != nil)
 	}
+}
+
+// A broker closes a client's connections for an earlier request. That says nothing about InitProducerId, so other
+// clients keep their stamps.
+func TestBrokenConnectionsOpenNoBreaker(t *testing.T) {
+	w := NewWorld(t)
+	for range 2 * endpoint.BreakerThreshold {
+		c := w.Connect()
+		c.IsBroken = true
+		_, _, err := c.Ask.ProducerID()
+		Expect(t, "error", err, net.ErrClosed)
+	}
+	Expect(t, "open", w.Connect().Client.Endpoint.InitProducerIDBreaker.IsOpen(), false)
 }

@@ -86,6 +86,8 @@ func (w *World) Lease(first int64) {
 
 // Conn is a step.Conn without a socket or a goroutine. It also holds the other objects that the steps need.
 type Conn struct {
+	IsBroken bool // the broker answers no request
+
 	sync.Mutex
 	Client      *step.Client
 	View, Asked step.View
@@ -164,6 +166,9 @@ func (c *Conn) Wait(changed <-chan struct{}, _ <-chan time.Time) error {
 
 func (c *Conn) RoundTrip(req kmsg.Request) func() ([]byte, error) {
 	c.Questions = append(c.Questions, kmsg.Key(req.Key()))
+	if c.IsBroken {
+		return func() ([]byte, error) { return nil, net.ErrClosed }
+	}
 	var resp kmsg.Response
 	if c.Broker != nil {
 		resp = c.Broker(req)
