@@ -4,14 +4,28 @@
 set -eu
 to=$1 version=$2 commit=$3
 
-# The image must stay under 30 MB. So packages that no batch passes through are built without
-# inlining, and functions are aligned to 8 bytes instead of 32. Redis's package has a thousand
+# The image must stay under 30 MB. So only the packages that do most work for a batch are built with
+# inlining, and functions are not padded. Redis's package has a thousand
 # commands that Oncegate never calls; its protocol is in another one. HTTP/2 is left out: none of
 # Oncegate's servers speaks it, and registries and token endpoints all answer HTTP/1.1.
 set --
 for cold in \
   ./cmd/... ./internal/audit/... ./internal/certs ./internal/config ./internal/credentials ./internal/faults \
   ./internal/input ./internal/properties ./proxy/internal/listen ./upstream/internal/dial ./upstream/internal/sasl \
+  ./internal/deadletter/... ./internal/kafkalog ./internal/oauth ./internal/ports ./internal/secrets ./upstream \
+  ./proxy/internal/login ./proxy/internal/notices ./proxy/internal/roster \
+  ./internal/counts ./internal/retries ./internal/keystore ./internal/replay ./internal/resolver ./internal/sizing \
+  ./proxy ./proxy/internal/endpoint ./proxy/internal/produce/ask ./proxy/internal/produce/passthrough ./proxy/internal/resolve \
+  ./dedup/stamp ./dedup/emulate ./upstream/internal/emulator \
+  crypto/ecdh crypto/ecdsa crypto/elliptic crypto/rsa crypto/tls crypto/hpke crypto/x509/... encoding/pem encoding/csv flag log/... math/big \
+  mime/... regexp/... text/... html/... database/... os/exec os/user expvar runtime/pprof vendor/golang.org/x/... \
+  golang.org/x/crypto/... golang.org/x/net/... golang.org/x/text/... go.uber.org/zap/... google.golang.org/protobuf/... \
+  github.com/dgraph-io/... github.com/rcrowley/... github.com/hashicorp/... github.com/caarlos0/... github.com/redis/... \
+  ./internal/journal ./proxy/internal/keyed ./proxy/internal/produce/keying ./proxy/internal/receipts ./proxy/internal/produce/coalesce \
+  ./dedup/cold ./internal/acks0 ./internal/joinplan ./internal/pacing ./internal/records ./internal/sequencer ./proxy/internal/windows \
+  ./proxy/internal/budget ./proxy/internal/produce ./proxy/internal/produce/step ./proxy/internal/writer ./proxy/internal/writers \
+  ./dedup/keys ./internal/firstwrite ./internal/identity ./internal/match ./proxy/internal/pidpool ./proxy/internal/produce/producerids \
+  ./proxy/internal/produce/leaderchange ./proxy/internal/produce/stamping ./proxy/internal/produce/tracking ./proxy/internal/topics \
   github.com/redis/go-redis/v9 github.com/redis/go-redis/v9/maintnotifications/... \
   crypto/x509 encoding/asn1 encoding/gob encoding/json encoding/xml net/http/... \
   github.com/aws/... github.com/google/nftables/... github.com/IBM/sarama github.com/jcmturner/... \
@@ -22,4 +36,4 @@ for cold in \
   set -- "$@" "-gcflags=$cold=-l"
 done
 CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 "$@" \
-  -ldflags "-s -w -funcalign=8 -X main.version=$version -X main.commit=$commit" -o "$to" ./cmd/oncegate
+  -ldflags "-s -w -funcalign=1 -X main.version=$version -X main.commit=$commit" -o "$to" ./cmd/oncegate
