@@ -69,12 +69,13 @@ func (l *link) run() {
 	l.closeBoth()
 }
 
-// closeBoth closes both connections immediately.
+// closeBoth closes both connections immediately. Frames that are held back are released only after
+// that, or they could still pass.
 func (l *link) closeBoth() {
 	l.once.Do(func() {
-		close(l.closed)
 		l.server.Close()
 		l.client.Close()
+		close(l.closed)
 	})
 }
 
