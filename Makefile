@@ -76,7 +76,7 @@ packages = $(sort $(patsubst %/,%,$(dir $(shell $(call marked,$1,-l)))))
 
 # The cores start no goroutines. So the race detector finds nothing there, but it makes the
 # model checks many times slower.
-CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/firstwrite ./internal/joinplan ./internal/pacing ./internal/produceerr ./internal/sequencer ./internal/recent ./internal/replay ./internal/resolver ./proxy/internal/writer/core
+CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/firstwrite ./internal/pacing ./internal/produceerr ./internal/recent ./internal/replay ./internal/resolver ./proxy/internal/writer/core
 # Nor do these packages, whose tests decode large inputs. The tests of their users have the race detector.
 DECODERS := ./internal/wire ./internal/records ./internal/config ./internal/certs
 # These are slow to test, and no record passes through them. They run in `make suites`.
@@ -187,7 +187,7 @@ differential: ## sends random histories to real Kafka, directly and through Once
 	$(GO) test ./test/differential -count=1 -v -timeout 60m -parallel 5 -batches $(BATCHES)
 
 modelcheck: ## checks every state of small worlds in the cores, and that planted bugs are found
-	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/sequencer ./internal/resolver ./proxy/internal/writer/core -count=1 -v -timeout 60m -run 'TestModelCheck' -full
+	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/resolver ./proxy/internal/writer/core -count=1 -v -timeout 60m -run 'TestModelCheck' -full
 
 SEEDS ?= 10000
 simulate: ## tests the whole proxy in a simulation with SEEDS seeds; prints the smallest plan that still fails

@@ -21,11 +21,9 @@ for cold in \
   mime/... regexp/... text/... html/... database/... os/exec os/user expvar runtime/pprof vendor/golang.org/x/... \
   golang.org/x/crypto/... golang.org/x/net/... golang.org/x/text/... go.uber.org/zap/... google.golang.org/protobuf/... \
   github.com/dgraph-io/... github.com/rcrowley/... github.com/hashicorp/... github.com/caarlos0/... github.com/redis/... \
-  ./internal/journal ./proxy/internal/keyed ./proxy/internal/produce/keying ./proxy/internal/receipts ./proxy/internal/produce/coalesce \
-  ./dedup/cold ./internal/acks0 ./internal/joinplan ./internal/pacing ./internal/records ./internal/sequencer ./proxy/internal/windows \
-  ./proxy/internal/budget ./proxy/internal/produce ./proxy/internal/produce/step ./proxy/internal/writer ./proxy/internal/writers \
-  ./dedup/keys ./internal/firstwrite ./internal/identity ./internal/match ./proxy/internal/pidpool ./proxy/internal/produce/producerids \
-  ./proxy/internal/produce/leaderchange ./proxy/internal/produce/stamping ./proxy/internal/produce/tracking ./proxy/internal/topics \
+  ./dedup/cold ./internal/firstwrite ./internal/identity ./internal/journal ./internal/match ./internal/pacing \
+  ./proxy/internal/keyed ./proxy/internal/produce/keying ./proxy/internal/receipts ./proxy/internal/writers \
+  ./dedup/keys ./proxy/internal/produce/stamping ./proxy/internal/produce/step ./proxy/internal/budget \
   github.com/redis/go-redis/v9 github.com/redis/go-redis/v9/maintnotifications/... \
   crypto/x509 encoding/asn1 encoding/gob encoding/json encoding/xml net/http/... \
   github.com/aws/... github.com/google/nftables/... github.com/IBM/sarama github.com/jcmturner/... \

@@ -116,10 +116,10 @@ func TestStoppedDuplicatesAreCounted(t *testing.T) {
 	})
 	for stored, as := range map[bool]string{true: "id", false: "unsure"} {
 		check("a retry of pending ids in another partition: "+as, want{as: 2, "unknown_offset": 2}, func(t *testing.T) *Rig {
-			r, l := NewLyingRig(t, WithCode(7), ByContent)
-			r.FailNext(l, 7, stored)
+			r, l := NewLyingRig(t, WithCode(InDoubt), ByContent)
+			r.FailNext(l, InDoubt, stored)
 			c := r.Dial(t)
-			Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent)))[0].Code, 7)
+			Expect(t, "first", c.Produce(ProduceRequest(9, -1, Plain(0, "ab", Recent)))[0].Code, InDoubt)
 			write(c, Plain(1, "ab", Recent))
 			return r
 		})

@@ -39,9 +39,6 @@ func TestRetriesAfterAHangCountAsUnsure(t *testing.T) {
 				r, release := hangingRig(t, b, c.rule)
 				now := time.Now().UnixMilli()
 				batches := []Batch{Plain(0, "ab", now), Plain(0, "cd", now), Plain(0, "ef", now)}
-				for i := range batches {
-					batches[i].Large = c.want["id"] > 0
-				}
 				first := r.Dial(t)
 				for _, batch := range batches {
 					first.Send(ProduceRequest(9, 1, batch))

@@ -80,7 +80,7 @@ func TestStampsOfOthersAreNotTold(t *testing.T) {
 				t.Errorf("told is %+v", s)
 			}
 		}
-		Expect(t, "producer ids that are free", len(r.Producers.Sizes()), 0) // the second has the first one's
+		Expect(t, "producer ids that are free", r.FreeProducers(), 0) // the second has the first one's
 		Eventually(t, "the first is forgotten", func() bool { all, _ := r.ProducerStates(); return len(all) == 1 })
 	})
 }

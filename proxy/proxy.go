@@ -24,7 +24,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/listen"
 	"github.com/oncegate/oncegate/proxy/internal/login"
-	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/produce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
@@ -103,7 +102,6 @@ type Proxy struct {
 	idle      *cold.Cache
 	receipts  *receipts.Table
 	keys      *keyed.Keys // nil if no topic has a rule
-	producers pidpool.Pool
 	writers   writers.Table
 	ends      *peer.Watch // notices when a peer closes its connection
 	// connGeneration changes when a broker closes one of Oncegate's own connections.
@@ -240,7 +238,6 @@ func (p *Proxy) relayConfig() *relay.Config {
 		Receipts:       p.receipts,
 		Keys:           p.keys,
 		Journal:        c.Journal,
-		Producers:      &p.producers,
 		Writers:        &p.writers,
 		Ends:           p.ends,
 		ConnGeneration: &p.connGeneration,

@@ -1,7 +1,6 @@
 package keys
 
-// A joined batch is made of several batches of a client, which are called its parts. internal/joinplan
-// decides which batches are joined.
+// A joined batch is made of several batches of a client, which are called its parts.
 
 // Offset returns the offset of the first of some stored records, if they follow each other in this partition.
 // Otherwise it returns −1.

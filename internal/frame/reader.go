@@ -56,7 +56,6 @@ type Reader struct {
 	readFD func(fd uintptr) bool
 	n      int
 	err    error
-	failed error // an error that Ahead has met; the next read returns it
 }
 
 // New returns a reader of conn. maxSize is the size of the largest frame that is accepted.
@@ -136,8 +135,11 @@ func (f *Reader) Whole(size int) (frame []byte, c *Chunk, err error) {
 	return frame, f.chunk, nil
 }
 
-// Most returns the size of the largest frame that is accepted.
-func (f *Reader) Most() int { return f.max }
+// HasMore reports whether bytes have arrived that are not consumed yet.
+func (f *Reader) HasMore() bool { return f.w > f.r || f.HasUnread() }
+
+// HasUnread reports whether bytes wait in the kernel. Any goroutine may call it.
+func (f *Reader) HasUnread() bool { return hasArrived(f.conn) }
 
 // Reads returns how often bytes were read from the connection.
 func (f *Reader) Reads() uint64 { return f.reads }
@@ -270,10 +272,6 @@ func (f *Reader) newChunk(size int) *Chunk {
 }
 
 func (f *Reader) read() error {
-	if err := f.failed; err != nil {
-		f.failed = nil
-		return err
-	}
 	stopped := f.stopped.Load()
 	if !stopped {
 		err := f.receive()

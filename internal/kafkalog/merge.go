@@ -22,15 +22,10 @@ type partition struct {
 // partitionOf returns the partition that a request is about. It is zero for the kinds that are never merged.
 func partitionOf(req kmsg.Request) partition {
 	switch req := req.(type) {
-	case *kmsg.ProduceRequest:
-		t := &req.Topics[0]
-		return partition{topic: t.Topic, topicID: t.TopicID, index: t.Partitions[0].Partition}
 	case *kmsg.ListOffsetsRequest:
 		return partition{topic: req.Topics[0].Topic, index: req.Topics[0].Partitions[0].Partition}
 	case *kmsg.FetchRequest:
 		return partition{topic: req.Topics[0].Topic, index: req.Topics[0].Partitions[0].Partition}
-	case *kmsg.DescribeProducersRequest:
-		return partition{topic: req.Topics[0].Topic, index: req.Topics[0].Partitions[0]}
 	}
 	return partition{}
 }
@@ -62,14 +57,10 @@ func canMerge(a, b kmsg.Request) bool {
 		return false
 	}
 	switch a := a.(type) {
-	case *kmsg.ProduceRequest:
-		return a.Acks == b.(*kmsg.ProduceRequest).Acks && a.TimeoutMillis == b.(*kmsg.ProduceRequest).TimeoutMillis
 	case *kmsg.ListOffsetsRequest:
 		return a.ReplicaID == b.(*kmsg.ListOffsetsRequest).ReplicaID
 	case *kmsg.FetchRequest: // a Fetch that waits would end as soon as any partition has records
 		return a.MinBytes == 0 && b.(*kmsg.FetchRequest).MinBytes == 0
-	case *kmsg.DescribeProducersRequest:
-		return true
 	}
 	return false
 }
@@ -80,13 +71,6 @@ func merge(group []*call) kmsg.Request {
 		return group[0].req
 	}
 	switch first := group[0].req.(type) {
-	case *kmsg.ProduceRequest:
-		req, topic := *first, kmsg.ProduceRequestTopic{Topic: first.Topics[0].Topic, TopicID: first.Topics[0].TopicID}
-		for _, c := range group {
-			topic.Partitions = append(topic.Partitions, c.req.(*kmsg.ProduceRequest).Topics[0].Partitions[0])
-		}
-		req.Topics = []kmsg.ProduceRequestTopic{topic}
-		return &req
 	case *kmsg.ListOffsetsRequest:
 		req, topic := *first, kmsg.ListOffsetsRequestTopic{Topic: first.Topics[0].Topic}
 		for _, c := range group {
@@ -100,13 +84,6 @@ func merge(group []*call) kmsg.Request {
 			topic.Partitions = append(topic.Partitions, c.req.(*kmsg.FetchRequest).Topics[0].Partitions[0])
 		}
 		req.Topics, req.MaxBytes = []kmsg.FetchRequestTopic{topic}, mergedFetchBytes
-		return &req
-	case *kmsg.DescribeProducersRequest:
-		req, topic := *first, kmsg.DescribeProducersRequestTopic{Topic: first.Topics[0].Topic}
-		for _, c := range group {
-			topic.Partitions = append(topic.Partitions, partitionOf(c.req).index)
-		}
-		req.Topics = []kmsg.DescribeProducersRequestTopic{topic}
 		return &req
 	}
 	panic("kafkalog: these requests can't be merged")
@@ -122,14 +99,6 @@ func split(resp kmsg.Response, group []*call) {
 	parts := make(map[int32]kmsg.Response)
 	leftOut := group[0].req.ResponseKind()
 	switch resp := resp.(type) {
-	case *kmsg.ProduceResponse:
-		for _, t := range resp.Topics {
-			for i, p := range t.Partitions {
-				part := *resp
-				part.Topics = []kmsg.ProduceResponseTopic{{Topic: t.Topic, TopicID: t.TopicID, Partitions: t.Partitions[i : i+1]}}
-				parts[p.Partition] = &part
-			}
-		}
 	case *kmsg.ListOffsetsResponse:
 		for _, t := range resp.Topics {
 			for i, p := range t.Partitions {
@@ -141,12 +110,6 @@ func split(resp kmsg.Response, group []*call) {
 		for _, t := range resp.Topics {
 			for i, p := range t.Partitions {
 				parts[p.Partition] = &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Topic: t.Topic, Partitions: t.Partitions[i : i+1]}}}
-			}
-		}
-	case *kmsg.DescribeProducersResponse:
-		for _, t := range resp.Topics {
-			for i, p := range t.Partitions {
-				parts[p.Partition] = &kmsg.DescribeProducersResponse{Topics: []kmsg.DescribeProducersResponseTopic{{Topic: t.Topic, Partitions: t.Partitions[i : i+1]}}}
 			}
 		}
 	}

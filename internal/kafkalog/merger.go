@@ -12,9 +12,8 @@ type Await = func() (kmsg.Response, error)
 // Merger sends the requests of several tasks over one connection; see package lockstep. They go out together, and
 // those of one kind and topic become one request. So many partitions need no more round trips than one.
 type Merger struct {
-	Send    func(kmsg.Request) Await // sends a request, and does not wait
-	Yield   func()                   // lets the other tasks post their requests
-	Uplinks func() uint32            // changes if unanswered requests may have been sent again
+	Send  func(kmsg.Request) Await // sends a request, and does not wait
+	Yield func()                   // lets the other tasks post their requests
 
 	unsent []*call
 }

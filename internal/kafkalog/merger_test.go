@@ -17,9 +17,8 @@ import (
 // merging is a client's connection whose requests are merged.
 type merging struct {
 	ClientConn
-	tasks   lockstep.Tasks
-	events  []string // the names of the requests, and "wait" for each round trip
-	uplinks uint32
+	tasks  lockstep.Tasks
+	events []string // the names of the requests, and "wait" for each round trip
 }
 
 func newMerging(ask Ask) *merging {
@@ -37,7 +36,7 @@ func newMerging(ask Ask) *merging {
 			return resp, err
 		}
 	}
-	m.Merger = &Merger{Send: send, Yield: m.tasks.Yield, Uplinks: func() uint32 { return m.uplinks }}
+	m.Merger = &Merger{Send: send, Yield: m.tasks.Yield}
 	return m
 }
 
@@ -93,46 +92,15 @@ func TestEveryTaskLearnsOfAFailure(t *testing.T) {
 	m.expect(t, "ListOffsets", "wait")
 }
 
-// Slots in several partitions are written and read back in one round trip, and each gets its own response.
-func TestWritesAndReadsShareARoundTrip(t *testing.T) {
-	t.Parallel()
-	batch := stamped(7, 0, 3)
-	m := newMerging((&broker{batch: batch, room: 3}).ask)
-	m.tasks.Run(3, func(n int) {
-		a, err := m.Log("orders", int32(n)).ReadingAhead(0).Append(t.Context(), batch)
-		slot := Search{ProducerID: 7, BaseSequence: 3}
-		if err != nil || a.Resent || a.Partition().Partition != int32(n) || slot.In(a.ReadAhead).Batch == nil {
-			t.Errorf("partition %d: %+v, %v", n, a, err)
-		}
-	})
-	m.expect(t, "Produce", "Fetch", "wait")
-}
-
-// A request has room for only one batch of a partition, and no request may overtake another one about that partition.
+// A request has room for a partition only once, and no request may overtake another one about that partition.
 func TestRequestsAboutAPartitionKeepTheirOrder(t *testing.T) {
 	t.Parallel()
 	m := newMerging((&broker{}).ask)
-	m.Merger.Post(ListOffsetsRequest("orders", AsConsumer, Newest, 1))
-	m.Merger.Post(m.Reader("orders", 0).produceRequest(8, nil))
-	m.Merger.Post(m.Reader("orders", 0).produceRequest(8, nil))
 	m.Merger.Post(ListOffsetsRequest("orders", AsConsumer, Newest, 0))
-	m.Merger.Post(m.Reader("orders", 1).produceRequest(8, nil))
-	m.Merger.Post(m.Reader("refunds", 2).produceRequest(8, nil))()
-	m.expect(t, "ListOffsets", "Produce", "Produce", "ListOffsets", "Produce", "wait")
-}
-
-// The relay repairs a broken connection by itself. A refusal of the second copy then says nothing about the first.
-func TestWriteOverARepairedConnection(t *testing.T) {
-	t.Parallel()
-	var m *merging
-	m = newMerging(func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-		m.uplinks++
-		return (&broker{}).ask(ctx, req)
-	})
-	a, err := m.Log("orders", 0).Append(t.Context(), stamped(7, 0, 3))
-	if err != nil || !a.Resent {
-		t.Errorf("%+v, %v", a, err)
-	}
+	m.Merger.Post(ListOffsetsRequest("orders", AsConsumer, Newest, 0))
+	m.Merger.Post(ListOffsetsRequest("orders", AsConsumer, Newest, 1))
+	m.Merger.Post(ListOffsetsRequest("refunds", AsConsumer, Newest, 2))()
+	m.expect(t, "ListOffsets", "ListOffsets", "ListOffsets", "wait")
 }
 
 // A search waits for a batch that may be on its way. Those of many partitions must not wait one after the other.

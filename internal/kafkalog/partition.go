@@ -33,25 +33,16 @@ type Route interface {
 }
 
 // Log implements PartitionLog over a Route.
-type Log struct {
-	route    Route
-	readFrom *int64 // see ReadingAhead
-}
+type Log struct{ route Route }
 
-// ReadingAhead returns a log whose Append also reads from an offset on, if that takes no further round trip.
-// See Appended.ReadAhead.
-func (l Log) ReadingAhead(from int64) Log {
-	if from >= 0 {
-		l.readFrom = &from
-	}
-	return l
-}
+// LogOver returns the log to which a route leads.
+func LogOver(route Route) Log { return Log{route} }
 
 // Run calls f with a reader of the log, as Route.Run does.
 func (l Log) Run(ctx context.Context, f func(*Reader) error) error { return l.route.Run(ctx, f) }
 
 // Believing returns a log that expects this broker to be the leader. See Route.Believing.
-func (l Log) Believing(broker int32) Log { return Log{l.route.Believing(broker), l.readFrom} }
+func (l Log) Believing(broker int32) Log { return Log{l.route.Believing(broker)} }
 
 // Appended is the result of an Append.
 type Appended struct {
@@ -60,8 +51,6 @@ type Appended struct {
 	Sent     bool // a copy went out, so it may be stored even if Append has failed
 	Resent   bool // an earlier copy went out too, so an error does not prove that the batch is not stored
 	Lost     bool // a copy got no response
-	// ReadAhead has batches that were read after the write. A batch that it lacks may be in the log all the same.
-	ReadAhead []byte
 }
 
 // Partition returns the broker's response for the batch.
@@ -78,15 +67,7 @@ func (l Log) Append(ctx context.Context, batch []byte) (a Appended, err error) {
 		}
 		a.Resent = a.Sent
 		a.Sent = true
-		uplinks := r.uplinks()
-		awaitWrite := r.post(ctx, r.produceRequest(version, batch))
-		if l.readFrom != nil && r.merger != nil {
-			a.ReadAhead, _ = r.ReadOnce(ctx, *l.readFrom) // a search will report the error
-		}
-		a.Response, err = Produced(awaitWrite())
-		if r.uplinks() != uplinks {
-			a.Resent, a.Lost = true, true
-		}
+		a.Response, err = Produced(r.Ask(ctx, r.produceRequest(version, batch)))
 		if err != nil {
 			a.Lost = true
 			return fmt.Errorf("can't write to %s/%d: %w", r.Topic, r.Index, err)
@@ -151,14 +132,6 @@ func (r *Reader) produceVersion(ctx context.Context) (int16, error) {
 		r.Versions.produce = min(max(withZstd, offered[kmsg.Produce].MaxVersion), withRecordErrors)
 	}
 	return r.Versions.produce, nil
-}
-
-// uplinks returns a number that changes if the connection may have sent a request twice.
-func (r *Reader) uplinks() uint32 {
-	if r.merger == nil {
-		return 0
-	}
-	return r.merger.Uplinks()
 }
 
 // produceRequest returns a request that writes a batch.

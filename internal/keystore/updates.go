@@ -62,7 +62,8 @@ func (s *backend) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time
 	s.addUpdate(u)
 }
 
-// Free frees the ids that are pending in the slot of a batch. The slot must be closed, and empty.
+// Free frees the ids that are pending in the slot of a batch. The slot must be closed, and empty. Free waits for the store,
+// so that the next claim finds them free. If that fails, it is done later.
 func (s *backend) Free(b *Batch) {
 	u := update{claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
 	for _, r := range b.Records {
@@ -71,7 +72,11 @@ func (s *backend) Free(b *Batch) {
 			u.values = append(u.values, "")
 		}
 	}
-	s.addUpdate(u)
+	if len(u.names) > maxCommands || s.down.Load() != nil {
+		s.addUpdate(u)
+		return
+	}
+	_ = s.send(context.Background(), []*update{&u}, func(redis.Pipeliner) {})
 }
 
 func hasExact(all []keys.Record) bool {

@@ -72,35 +72,3 @@ func (t *Tasks) suspend(q queue) {
 		t.yield = yield
 	}
 }
-
-// Shared is a call that several tasks make as one. The zero value is ready for use.
-type Shared[Arg, Result any] struct{ next *sharedCall[Arg, Result] }
-
-type sharedCall[Arg, Result any] struct {
-	args    []Arg
-	results []Result
-	err     error
-}
-
-// Call yields, so that other tasks can add their arguments. The first task then calls f for all, and no other task
-// runs meanwhile. Unless it fails, f must return a result for each argument. Its error goes to all tasks.
-func (s *Shared[Arg, Result]) Call(t *Tasks, arg Arg, f func([]Arg) ([]Result, error)) (result Result, err error) {
-	if s.next == nil {
-		s.next = new(sharedCall[Arg, Result])
-	}
-	call := s.next
-	index := len(call.args)
-	call.args = append(call.args, arg)
-	t.Yield()
-	if s.next == call {
-		s.next = nil
-		yield := t.yield
-		t.yield = nil
-		call.results, call.err = f(call.args)
-		t.yield = yield
-	}
-	if call.err != nil {
-		return result, call.err
-	}
-	return call.results[index], nil
-}

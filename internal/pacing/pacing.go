@@ -2,8 +2,8 @@
 //
 // If an error names the next leader (KIP-951), librdkafka does not wait for its other requests to the former one. It
 // only holds back the partition's newer messages during the backoff after each error, for about 100 ms. With Kafka
-// alone that keeps the order, since the errors come as steadily as the requests were sent. But the responses to
-// joined requests come in bursts, a round trip apart. Between two bursts, newer messages would overtake older ones.
+// alone that keeps the order, since the errors come as steadily as the requests were sent. But under a rule, a
+// partition has one batch in flight, so the responses come in bursts, a round trip apart. Between two bursts, newer messages would overtake older ones.
 //
 // So the errors of a burst are written one by one. That changes no response, only the time at which it is written.
 package pacing

@@ -109,12 +109,6 @@ func OfCode(code int16) Meaning { return Of(Response{Code: code, Offset: -1}) }
 // idempotence would not understand such an error.
 func (m Meaning) AboutSequences() bool { return m.Cause == Sequence || m.Cause == ProducerID }
 
-// AboutBatch reports whether the error is about the records or their topic. The broker would also have given
-// it without a stamp, and with any value of acks.
-func (m Meaning) AboutBatch() bool {
-	return m.Cause == Records || m.Cause == Topic || m.Cause == NoTopic
-}
-
 // Final reports whether the write is refused, and no client sends the batch again.
 func (m Meaning) Final() bool { return m.Outcome == Refused && m.Retry == Never }
 

@@ -82,9 +82,6 @@ func describe(m Meaning) string {
 	if m.Final() {
 		words = append(words, "final")
 	}
-	if m.AboutBatch() {
-		words = append(words, "about the batch")
-	}
 	return strings.Join(words, ", ")
 }
 

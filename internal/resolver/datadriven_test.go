@@ -26,7 +26,7 @@ func TestRules(t *testing.T) {
 var (
 	goals   = []string{"fill", "write", "read-taken", "read-stored", "read-closed", "read-open"}
 	whys    = []string{"failure", "unreadable", "elsewhere", "ambiguous", "full", "not-shown"}
-	repeats = []string{"once", "until-leader", "until-final"}
+	repeats = []string{"once", "until-final"}
 	codes   = map[string]int16{
 		"NONE": 0, "NOT_LEADER_OR_FOLLOWER": 6, "REQUEST_TIMED_OUT": 7, "MESSAGE_TOO_LARGE": 10, "NOT_ENOUGH_REPLICAS": 19,
 		"OUT_OF_ORDER_SEQUENCE_NUMBER": 45, "DUPLICATE_SEQUENCE_NUMBER": 46, "INVALID_PRODUCER_EPOCH": 47,

@@ -22,7 +22,6 @@ var (
 	overlap   = small{owner: "abc", takers: []string{"bc", "cba"}, faults: 1}
 	counted   = small{owner: "ab", takers: []string{"a", "ab"}, task: Task{MustAddWriter: true}, faults: 1}
 	expired   = small{owner: "ab", takers: []string{"a"}, task: Task{MayBeForgotten: true}, faults: 2}
-	following = small{owner: "a", takers: []string{"a"}, task: Task{Goal: Write, SuccessIsProof: true, Repeat: UntilLeader}, faults: 2}
 	restarted = small{owner: "a", takers: []string{"a"}, task: Task{Goal: Write, SuccessIsProof: true, Repeat: UntilFinal}, faults: 2}
 	logins    = small{owner: "ab", takers: []string{"a", "b"}, task: Task{UsesClientLogin: true, InOtherPartition: true}, faults: 1}
 	// Only records that were meant for the slot are written into it, so a batch of the owner's size has them all.
@@ -39,7 +38,7 @@ func TestModelCheck(t *testing.T) {
 	t.Parallel()
 	worlds := map[string]small{
 		"equal retries": same, "parts": parts, "overlapping retries": overlap, "counted writers": counted, "expired state": expired,
-		"a leader that moves": following, "after a kill": restarted, "own logins": logins, "a whole retry": whole, "a borrowed id": borrowed,
+		"after a kill": restarted, "own logins": logins, "a whole retry": whole, "a borrowed id": borrowed,
 	}
 	for name, s := range worlds {
 		if *full {

@@ -172,7 +172,7 @@ func (r *Resolver) Answered(resp produceerr.Response) produceerr.Meaning {
 		r.unknown(Full)
 	case isFull: // Kafka acknowledges equal sequences without comparing the records
 		r.state = readingBack
-	case t.Repeat == UntilLeader && m.Cause == produceerr.NotLeader, t.Repeat == UntilFinal && m.Retry != produceerr.Never:
+	case t.Repeat == UntilFinal && m.Retry != produceerr.Never:
 		r.mustRepeat = true
 	case t.Joined && m.Cause == produceerr.Records: // Kafka may refuse what it has stored before
 		r.state = readingClosed

@@ -54,9 +54,8 @@ const (
 type Repeat uint8
 
 const (
-	Once        Repeat = iota
-	UntilLeader        // until a leader responds
-	UntilFinal         // until an error comes after which no client would retry
+	Once       Repeat = iota
+	UntilFinal        // until an error comes after which no client would retry
 )
 
 // Step is what the caller has to do next.

@@ -12,7 +12,9 @@ import (
 // one (KIP-482). Version 13 identifies topics by id (KIP-516).
 const (
 	MinProduce = 3
-	MaxProduce = 13
+	// ProduceByID is the first version that names topics by id (KIP-516).
+	ProduceByID = 13
+	MaxProduce  = 13
 
 	produceFlexible = 9
 	produceTopicIDs = 13

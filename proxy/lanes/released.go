@@ -1,15 +1,14 @@
-// Package lanes keeps programs working that were written for an earlier release. The code and its
-// documentation are in proxy/internal/pidpool.
+// Package lanes keeps programs working that were written for an earlier release. The proxy does not use it.
 //
-// Deprecated: this is a part of the proxy's implementation. Use package proxy.
+// Deprecated: use package proxy.
 package lanes
 
 import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/produceerr"
-	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/lanes/internal/pidpool"
 )
 
 type (

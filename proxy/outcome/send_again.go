@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
@@ -83,11 +84,18 @@ func (l recoveryLog) send(ctx context.Context, giveUp time.Duration) (offset int
 		return 0, errTooOld
 	}
 	task := resolver.Task{Goal: resolver.Write, Repeat: resolver.UntilFinal, SuccessIsProof: true, Resent: true}
-	res := resolve.Run(ctx, resolve.Job{Task: task, Log: l, Batch: l.batch.Batch})
+	var last produceerr.Response
+	res := resolve.Run(ctx, resolve.Job{Task: task, Log: l, Write: func() (produceerr.Response, error) {
+		a, err := l.Append(ctx, l.batch.Batch)
+		if err == nil {
+			last = produceerr.Response{Code: a.Partition().ErrorCode, Offset: a.Partition().BaseOffset, Resent: a.Resent}
+		}
+		return last, err
+	}})
 	if res.Outcome == resolver.Stored || res.Err != nil {
 		return res.Offset, res.Err
 	}
-	return 0, kafkaerr.FromCode(res.Appended.Partition().ErrorCode)
+	return 0, kafkaerr.FromCode(last.Code)
 }
 
 func (l recoveryLog) Append(ctx context.Context, batch []byte) (kafkalog.Appended, error) {

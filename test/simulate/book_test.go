@@ -195,7 +195,8 @@ func replaced(m *message, row []*message) bool {
 
 // isShielded reports whether a stream must get from Oncegate what an idempotent producer gets from Kafka.
 func (s *stream) isShielded() bool {
-	return s.w.dedup && !s.w.direct && !s.plan.idempotent && !s.plan.noAcks && s.w.plan.hidesFaults()
+	hasWriter := !s.plan.idempotent || s.w.plan.keys.place != noKeys && s.w.plan.change == ruleChange{}
+	return s.w.dedup && !s.w.direct && hasWriter && !s.plan.noAcks && s.w.plan.hidesFaults()
 }
 
 // mayOvertake reports whether the promise allows that y lies in front of the older message x.

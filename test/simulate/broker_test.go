@@ -436,6 +436,7 @@ func (b *broker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 // fetch returns one batch of each partition: a reader must send further requests for the rest. With
 // streams these take time, so it returns as much as the reader asks for.
 func (b *broker) fetch(req *kmsg.FetchRequest) kmsg.Response {
+	b.w.fetches++
 	r := req.ResponseKind().(*kmsg.FetchResponse)
 	for _, t := range req.Topics {
 		topic := kmsg.NewFetchResponseTopic()

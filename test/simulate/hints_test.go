@@ -2,7 +2,6 @@ package simulate
 
 import (
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 )
@@ -69,7 +68,7 @@ func TestSearchSkipsABusyPartitionsPast(t *testing.T) {
 			if len(w.found) > 0 {
 				t.Fatalf("%v%s", p, w.report())
 			}
-			reads := strings.Count(strings.Join(w.trace, "\n"), ": Fetch,")
+			reads := w.fetches
 			if (reads > 0) != (action == killProxy) || reads > 3 { // a new process reads the oldest place, the likely one, and the log append time
 				t.Errorf("the log was read %d times", reads)
 			}
@@ -79,8 +78,10 @@ func TestSearchSkipsABusyPartitionsPast(t *testing.T) {
 
 // With a shared store, the parts of a joined batch are retried one after the other.
 func TestJoinedSlotIsReadOnce(t *testing.T) {
-	w := simulate(t, drawHints(6), options{loud: true})
-	if reads := strings.Count(strings.Join(w.trace, "\n"), ": Fetch,"); reads != 1 {
-		t.Errorf("the log was read %d times", reads)
+	p := drawHints(6)
+	p.faults = []fault{{moment: appended, from: p.faults[0].from, action: failAfter, code: codeNotEnoughAfter}}
+	w := simulate(t, p, options{})
+	if len(w.found) > 0 || w.fetches != 1 {
+		t.Errorf("the log was read %d times\n%v%s", w.fetches, p, w.report())
 	}
 }

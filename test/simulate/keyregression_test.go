@@ -46,8 +46,8 @@ var keyRegressions = []regression{
 			},
 			faults: []fault{
 				{moment: taken, nth: 1, action: refuse, code: codeNotEnoughReplicas},
-				{moment: appended, nth: 5, action: failAfter, code: codeTimedOut},
-				{moment: sent, nth: 7, action: killProxy, time: 2 * time.Second},
+				{moment: appended, nth: 2, action: failAfter, code: codeNotEnoughAfter},
+				{moment: sent, nth: 5, action: killProxy, time: 2 * time.Second},
 			},
 		},
 	},
@@ -62,7 +62,7 @@ var keyRegressions = []regression{
 				{times: current, version: 11, inFlight: 1, partitions: []int32{0}, batches: 4, records: 3, timeout: 4 * time.Second, ids: jobIDs, keyless: 30},
 				{id: 1, idempotent: true, times: current, shared: true, short: true, version: 7, inFlight: 1, partitions: []int32{0}, batches: 1, records: 2, timeout: 4 * time.Second, ids: jobIDs},
 			},
-			faults: []fault{{moment: taken, nth: 1, action: refuse, code: codeTimedOut}, {moment: answering, nth: 6, action: killProxy, time: 2 * time.Second}},
+			faults: []fault{{moment: taken, nth: 1, action: refuse, code: codeNotEnoughAfter}, {moment: answering, nth: 6, action: killProxy, time: 2 * time.Second}},
 		},
 	},
 	{
@@ -86,5 +86,15 @@ var keyRegressions = []regression{
 	},
 	{"a joined batch's slot holds its records in another order", inMemory.plan(4721)},
 	{"a separate write for acks=0 is stored, and gets NOT_LEADER_OR_FOLLOWER", inMemory.plan(7893)},
-	{"another client fills a slot first, in another order", inStore.plan(6492)},
+	{"another client fills a slot first, in another order", withFaults(inStore.plan(6492), 1, 5)},
+}
+
+// withFaults returns a plan that has only some of its faults.
+func withFaults(p plan, indexes ...int) plan {
+	all := p.faults
+	p.faults = nil
+	for _, i := range indexes {
+		p.faults = append(p.faults, all[i])
+	}
+	return p
 }

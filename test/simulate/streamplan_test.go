@@ -223,7 +223,7 @@ func (p plan) onlyElections() bool {
 }
 
 // hidesFaults reports whether Oncegate must keep all faults of a plan from its clients. That holds for the faults of
-// brokers and of the way to them, if the topic has no rule and Oncegate has a login of its own.
+// brokers and of the way to them, if Oncegate has a login of its own.
 func (p plan) hidesFaults() bool {
 	reachesClient := func(f fault) bool {
 		switch f.action {
@@ -234,7 +234,7 @@ func (p plan) hidesFaults() bool {
 		}
 		return true
 	}
-	return p.keys.place == noKeys && !p.setting.logins && !p.setting.emulated && !slices.ContainsFunc(p.faults, reachesClient)
+	return !p.setting.logins && !p.setting.emulated && !slices.ContainsFunc(p.faults, reachesClient)
 }
 
 // simplerStreams returns the plans in which one thing about the streams or the setting is simpler.

@@ -55,11 +55,11 @@ func check(t *testing.T, p plan, o options) *world {
 // missesGoals reports whether Oncegate is known to be slower than the twin's bounds allow in some plans like p. They all
 // have a rule. All else is checked for them, too.
 //
-//   - After an election, a retry with ids costs two round trips more, and further ones if some records have no id.
+//   - A client that logs in itself gets the errors of an election, and a retry with ids costs two round trips more.
 //   - With a shared store, an idempotent producer's batches are not joined if records without an id are equal.
 func missesGoals(p plan) bool {
 	equalTombstones := func(s streamPlan) bool { return s.idempotent && s.tombstones > 0 && !s.tombstoneIDs && s.keys > 0 }
-	return p.onlyElections() && p.keys.place != noKeys || p.keys.place == inStore && slices.ContainsFunc(p.streams, equalTombstones)
+	return p.onlyElections() && p.setting.logins && p.keys.place != noKeys || p.keys.place == inStore && slices.ContainsFunc(p.streams, equalTombstones)
 }
 
 // In each plan with streams, the invariants of the package comment must hold.

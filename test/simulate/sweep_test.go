@@ -49,8 +49,8 @@ func TestAFaultAtEachStep(t *testing.T) {
 				if len(w.struck) > 0 {
 					continue
 				}
-				// The proxy writes all turns but the last over connections of its own.
-				if own := func(c *conn) bool { return c.of == gateName }; f.nth == 1 || !slices.ContainsFunc(w.net.all, own) {
+				// After all turns but the last, the proxy reads the slot.
+				if f.nth == 1 || w.fetches == 0 {
 					t.Errorf("no batch was written in turns, or no fault struck, so the test has shown nothing:\n%s", strings.Join(w.trace, "\n"))
 				}
 				return

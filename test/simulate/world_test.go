@@ -22,6 +22,7 @@ import (
 
 // world is one run of a plan.
 type world struct {
+	fetches int // the Fetch requests that the brokers have got
 	plan    plan
 	dedup   bool // false in the control, and for Kafka alone
 	direct  bool

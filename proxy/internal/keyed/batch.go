@@ -18,12 +18,12 @@ type Batch struct {
 
 // Origin says where a batch comes from, and where it goes.
 type Origin struct {
-	Index   int // in the request
+	Index   int // in the request; the proxy does not use it
 	Topic   string
 	TopicID [16]byte
 	Rule    *Rule
 	Link    uint64 // the client's connection
-	// Parts has the number of records in each of the client's batches, if several were joined into this one.
+	// Parts has the number of records in each of the client's batches that were joined into this one.
 	Parts []int32
 
 	// The client's own producer id, epoch and sequences. Producer.ID is −1 if it has none.
@@ -34,6 +34,8 @@ type Origin struct {
 
 // Content is what was read from a batch's records.
 type Content struct {
+	Raw             []byte // the batch itself, once it has left the writer's queue
+	IsUnreadable    bool   // Records has only their number
 	Identity        records.Identity
 	Records         []keys.Record
 	WithoutID       []records.Lacking // the records that have no id
@@ -52,6 +54,10 @@ type Lookup struct {
 	ReusesProducerID bool
 	// LacksRead says that the user is known to lack READ on the topic.
 	LacksRead bool
+	// ListsRead says that the user is known to have it.
+	ListsRead bool
+	// MayFollow says that the user's rights allow joining the batch to an earlier one.
+	MayFollow bool
 
 	LookedUp   bool        // the next three fields are current
 	LookedUpAt int64       // in milliseconds
@@ -83,16 +89,6 @@ func (kb *Batch) CanSkipLookup() bool {
 	return kb.Table.Continues(kb.Records) || (kb.SlotUnreadable && slices.ContainsFunc(kb.Records, kb.isPending))
 }
 
-// Restart prepares a batch with acks=0 for another attempt, in which it has a new index. If the last attempt
-// may have filled the slot of its verdict (inDoubt), the next one begins there, without a lookup.
-func (kb *Batch) Restart(index int, inDoubt bool) {
-	kb.Index = index
-	kb.Claimed = false
-	kb.LookedUp = inDoubt && !kb.Verdict.Claim.Over() && kb.Table.Continues(kb.Records)
-	kb.NewSlot = keys.Slot{Topic: kb.TopicID, Partition: kb.Producer.Partition, ProducerID: -1}
-	kb.withoutDigest = undigested{recordKeys: kb.RecordKeys}
-}
-
 // UseSlot records that the batch writes into a slot. It reports whether the shared store counts the
 // batch as a writer already, because the batch has claimed ids for that slot.
 func (kb *Batch) UseSlot(slot keys.Slot) (counted bool) {
@@ -102,6 +98,18 @@ func (kb *Batch) UseSlot(slot keys.Slot) (counted bool) {
 	}
 	kb.UnusedSlots = slices.Delete(kb.UnusedSlots, i, i+1)
 	return true
+}
+
+// NeedsSlot reports whether the batch has an id, or its client's sequence numbers.
+func (kb *Batch) NeedsSlot() bool { return len(kb.WithoutID) < len(kb.Records) || kb.Producer.ID >= 0 }
+
+// Written returns the records that the verdict wants written.
+func (kb *Batch) Written() []keys.Record {
+	written := make([]keys.Record, len(kb.Verdict.Write))
+	for rank, i := range kb.Verdict.Write {
+		written[rank] = kb.Records[i]
+	}
+	return written
 }
 
 // LacksID reports whether record i has no id. The record may still have a synthetic keys.Key. Only a retry of this
@@ -115,13 +123,16 @@ func (kb *Batch) LacksID(i int) bool {
 // It is decoded again, since the memory budget has no room for decompressed records.
 func (kb *Batch) ToWrite(raw []byte) ([]byte, error) { return subset(raw, kb.Verdict.Write) }
 
-// BatchForSlot is ToWrite for a slot that may be an older one. If isJoined is set, the records come from
+// BatchForSlot is ToWrite for a slot that may be an older one. It may return raw itself. If isJoined is set, the records come from
 // the joined batch that has claimed the slot; see keys.Verdict.Joined.
 func (kb *Batch) BatchForSlot(k *Keys, raw []byte) (batch []byte, isJoined bool, err error) {
 	k.mu.Lock()
 	joined, indexes := kb.Verdict.Joined(kb.Records)
 	k.mu.Unlock()
-	if joined == nil {
+	switch {
+	case joined == nil && len(kb.Verdict.Write) == len(kb.Records):
+		return raw, false, nil
+	case joined == nil:
 		batch, err = kb.ToWrite(raw)
 		return batch, false, err
 	}

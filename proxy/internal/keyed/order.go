@@ -18,6 +18,13 @@ func (k *Keys) RecordSequence(kb *Batch, now uint32) keys.Standing {
 	return k.order.Check(kb.Producer, kb.Epoch, kb.BaseSequence, now)
 }
 
+// KnowsProducer reports whether a batch of the producer was recorded.
+func (k *Keys) KnowsProducer(p keys.Producer) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.order.Knows(p)
+}
+
 // TryResume calls keys.Order.Resumes under the lock. It must be called once for each batch that follows a gap.
 func (k *Keys) TryResume(kb *Batch, link uint64) bool {
 	k.mu.Lock()

@@ -2,8 +2,7 @@ package keyed
 
 import "time"
 
-// A client with acks=0 drops messages if Oncegate is slow to read them. So after slow or failed attempts, and at
-// the end of a shutdown, its batches are forwarded without a check of their ids.
+// Only the released package proxy/keyed uses this file.
 
 // Partition names a partition as a request does.
 type Partition struct {

@@ -41,6 +41,17 @@ func (kb *Batch) ReadRecordKeys(k *Keys, got *records.Keyed, decoded *records.Ba
 	}
 }
 
+// UpdateRecordKeys calls ReadRecordKeys for a batch that was read before its topic had a reason for that.
+func (kb *Batch) UpdateRecordKeys(k *Keys, raw []byte) {
+	if _, hasTombstones := k.tombstones.Load(kb.TopicID); !hasTombstones || kb.RecordKeys != nil {
+		return
+	}
+	if decoded, err := records.Open(raw); err == nil {
+		kb.ReadRecordKeys(k, &records.Keyed{Records: kb.Records, Lacking: kb.WithoutID}, decoded)
+		decoded.Release()
+	}
+}
+
 // recordKeysOf returns a digest of the record key for each of the batch's count records.
 func (kb *Batch) recordKeysOf(decoded *records.Batch, count int) []keys.Row {
 	rows := make([]keys.Row, count)
@@ -68,11 +79,6 @@ func (kb *Batch) decodeRecordKeys(raw []byte) []keys.Row {
 // HasDeletedRecordKey reports whether a tombstone without an id has deleted one of the batch's record keys.
 func (kb *Batch) HasDeletedRecordKey(k *Keys) bool {
 	return kb.RecordKeys != nil && k.isAnyDeleted(kb.RecordKeys)
-}
-
-// WouldHaveDeletedRecordKey is HasDeletedRecordKey for a batch whose RecordKeys are not read yet.
-func (kb *Batch) WouldHaveDeletedRecordKey(k *Keys, got *Reading) bool {
-	return k.isAnyDeleted(kb.recordKeysOf(got.Batch, len(got.Records)))
 }
 
 func (k *Keys) isAnyDeleted(rows []keys.Row) bool {

@@ -17,12 +17,11 @@ import (
 // rivals knows the rivals for each claim in memory. The zero value is empty.
 type rivals struct {
 	mu sync.RWMutex
-	// byClaim has the ids that rivals write. An id is true if a rival may overtake the owner, and false if
-	// all rivals follow the owner on its connection. An entry lives as long as its claim.
+	// byClaim has the ids that rivals write. An entry lives as long as its claim.
 	byClaim map[weak.Pointer[keys.Claim]]map[keys.Key]bool
 }
 
-func (r *rivals) add(kb *Batch, followsOwner bool) {
+func (r *rivals) add(kb *Batch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	claim := weak.Make(kb.Verdict.Claim)
@@ -35,8 +34,7 @@ func (r *rivals) add(kb *Batch, followsOwner bool) {
 	}
 	ids := r.byClaim[claim]
 	for _, i := range kb.Verdict.Write {
-		id := kb.Records[i].Key
-		ids[id] = ids[id] || !followsOwner
+		ids[kb.Records[i].Key] = true
 	}
 }
 
@@ -58,18 +56,11 @@ func (r *rivals) idsIn(c *keys.Claim) map[keys.Key]bool {
 
 func (m *memoryStore) OwnsSlot(kb *Batch) bool { return kb.Verdict.Claim == kb.NewClaim }
 
-func (m *memoryStore) AddRival(kb *Batch, followsOwner func() bool) { m.rivals.add(kb, followsOwner()) }
+func (m *memoryStore) AddRival(kb *Batch) { m.rivals.add(kb) }
 
-func (m *memoryStore) Rivals(_ context.Context, owners []*Batch, resent bool) []func(keys.Key) bool {
-	all := make([]func(keys.Key) bool, len(owners))
-	for n, kb := range owners {
-		ids := m.rivals.idsIn(kb.Verdict.Claim)
-		all[n] = func(id keys.Key) bool {
-			mayOvertake, hasRival := ids[id]
-			return mayOvertake || hasRival && resent
-		}
-	}
-	return all
+func (m *memoryStore) Rivals(_ context.Context, owner *Batch) func(keys.Key) bool {
+	ids := m.rivals.idsIn(owner.Verdict.Claim)
+	return func(id keys.Key) bool { return ids[id] }
 }
 
 // OwnsSlot is true only for the NewSlot. A slot that the batch has claimed in an earlier turn counts as another
@@ -77,17 +68,10 @@ func (m *memoryStore) Rivals(_ context.Context, owners []*Batch, resent bool) []
 func (s *sharedStore) OwnsSlot(kb *Batch) bool { return kb.Verdict.Claim.Slot == kb.NewSlot }
 
 // AddRival has nothing to do, since AddWriters tells the server.
-func (s *sharedStore) AddRival(*Batch, func() bool) {}
+func (s *sharedStore) AddRival(*Batch) {}
 
 // Rivals learns only whether a slot has had a rival, so each of its ids counts.
-func (s *sharedStore) Rivals(ctx context.Context, owners []*Batch, _ bool) []func(keys.Key) bool {
-	slots := make([]keys.Slot, len(owners))
-	for n, kb := range owners {
-		slots[n] = kb.Verdict.Claim.Slot
-	}
-	all := make([]func(keys.Key) bool, len(owners))
-	for n, hasRival := range s.server.Joined(ctx, slots) {
-		all[n] = func(keys.Key) bool { return hasRival }
-	}
-	return all
+func (s *sharedStore) Rivals(ctx context.Context, owner *Batch) func(keys.Key) bool {
+	hasRival := s.server.Joined(ctx, []keys.Slot{owner.Verdict.Claim.Slot})[0]
+	return func(keys.Key) bool { return hasRival }
 }

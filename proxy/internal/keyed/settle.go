@@ -57,13 +57,6 @@ func (k *Keys) NoteSlotRecords(kb *Batch, logged []keys.Record, offset int64) {
 	k.settle(kb, false, func() { kb.Table.Holds(kb.Verdict.Claim, logged, offset) })
 }
 
-// NoteFailed records that the client gets no success for a batch that was sent. It never waits. So it leaves
-// the batch's UnusedSlots open.
-func (k *Keys) NoteFailed(kb *Batch) {
-	k.failReplay(kb)
-	kb.UnusedSlots = nil
-}
-
 // GiveUp records that the batch writes nothing more, and that its client gets no success. It may wait for the store.
 func (k *Keys) GiveUp(kb *Batch) {
 	k.failReplay(kb)

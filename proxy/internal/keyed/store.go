@@ -38,6 +38,9 @@ type KeyStore interface {
 	// Refused records that a broker has refused the only copy that the batch has written into the slot. It
 	// must be called before the client gets the error, and it may wait.
 	Refused(kb *Batch)
+	// Free is Refused for a batch whose records may never come again. If nobody else has written into the slot, the
+	// slot's ids are free when Free returns true.
+	Free(kb *Batch) bool
 	// Withdraw cancels a verdict for which AddWriters was not called.
 	Withdraw(kb *Batch)
 	// CloseSlot closes the slot if it has no writers, and reports whether it is closed.
@@ -54,12 +57,11 @@ type KeyStore interface {
 
 	// OwnsSlot reports whether the batch has claimed the slot itself. Otherwise it is a rival; see rivals.go.
 	OwnsSlot(kb *Batch) bool
-	// AddRival is called before a rival writes. followsOwner reports whether the rival comes after the
-	// slot's owner on the same connection.
-	AddRival(kb *Batch, followsOwner func() bool)
-	// Rivals returns a function for each batch that has written into its own slot. The function reports whether the
-	// slot may hold a rival's record for an id. resent says that the owners may have been sent more than once.
-	Rivals(ctx context.Context, owners []*Batch, resent bool) []func(keys.Key) bool
+	// AddRival is called before a rival writes.
+	AddRival(kb *Batch)
+	// Rivals is for a batch that has written into its own slot. The result reports whether the slot may hold a rival's
+	// record for an id.
+	Rivals(ctx context.Context, owner *Batch) func(keys.Key) bool
 
 	open() error
 	close()

@@ -74,6 +74,13 @@ func (m *memoryStore) Refused(kb *Batch) {
 	m.k.settle(kb, true, func() { kb.Table.Refused(kb.Verdict.Claim) })
 }
 
+func (m *memoryStore) Free(kb *Batch) bool {
+	m.Refused(kb)
+	m.k.mu.Lock()
+	defer m.k.mu.Unlock()
+	return kb.Verdict.Claim.Over()
+}
+
 func (m *memoryStore) Withdraw(kb *Batch) {
 	if kb.Verdict.Claim != nil {
 		m.Refused(kb)

@@ -124,10 +124,28 @@ func (s *sharedStore) Release(ctx context.Context, kb *Batch) {
 	if !hasClaimed {
 		return
 	}
-	writers, _ := s.changeWriters(ctx, kb, kb.NewSlot, func(w keys.Writers) keys.Writers { return w.Leave().Close() })
-	if writers == keys.Closed {
-		s.server.Free(&keystore.Batch{Records: kb.Records, Slot: kb.NewSlot, At: kb.LookedUpAt})
+	s.free(ctx, kb, kb.NewSlot, kb.LookedUpAt)
+}
+
+// Free frees only the batch's own slot. A release that does not count its writers may have filled an older one.
+func (s *sharedStore) Free(kb *Batch) bool {
+	c := kb.Verdict.Claim
+	if c.Slot != kb.NewSlot {
+		s.Refused(kb)
+		return false
 	}
+	return s.free(context.Background(), kb, c.Slot, c.At)
+}
+
+// free removes the batch from the writers of a slot that it has claimed at a time. If it was the only one, free closes the
+// slot, frees its ids, and returns true.
+func (s *sharedStore) free(ctx context.Context, kb *Batch, slot keys.Slot, at int64) bool {
+	writers, err := s.changeWriters(ctx, kb, slot, func(w keys.Writers) keys.Writers { return w.Leave().Close() })
+	if err != nil || writers != keys.Closed {
+		return false
+	}
+	s.server.Free(&keystore.Batch{Records: kb.Records, Slot: slot, At: at})
+	return true
 }
 
 func (s *sharedStore) changeWriters(ctx context.Context, kb *Batch, slot keys.Slot, change func(keys.Writers) keys.Writers) (keys.Writers, error) {

@@ -17,9 +17,6 @@ import (
 // countLocal counts the messages of batch i, which Oncegate answers itself.
 func (s *Pipeline) countLocal(p *step.Request, i int) {
 	b, part := &p.Batches[i], &s.view.Partitions[i]
-	if p.HasResponse(i) {
-		return
-	}
 	s.noteOutcome(p, i, part.Topic, part.TopicID, b.Response.ErrorCode, true)
 	if b.Response.ErrorCode != wire.None {
 		return
@@ -28,36 +25,29 @@ func (s *Pipeline) countLocal(p *step.Request, i int) {
 	if b.Tracked.Link == 0 {
 		s.showOnStatusPage(topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}, b.LeftOut < b.Messages)
 	}
-	switch offset := b.Response.BaseOffset; {
-	case b.Tracked.Link != 0:
+	if b.Tracked.Link != 0 {
 		s.client.Counts().Idempotent.Add(uint64(b.Messages))
-	case b.LeftOut == 0 && offset >= 0 && offset < b.Response.LogStartOffset:
-		s.client.CountException(counts.Deleted, part.Topic, part.TopicID, b.Messages)
 	}
-	if p.Group == nil { // a group counts each of its parts itself
+	if !p.Acks0 {
 		s.client.CountOffset(&b.Response, part)
 	}
 }
 
 // countSettled counts the messages of batch i, for which the broker has answered. The client gets code and offset.
-func (s *Pipeline) countSettled(p *step.Request, i int, sent sentAs, resp *wire.ProduceResponsePartition, code int16, offset int64) {
+func (s *Pipeline) countSettled(p *step.Request, i int, sent step.Sent, resp *wire.ProduceResponsePartition, code int16, offset int64) {
 	b := &p.Batches[i]
 	s.noteOutcome(p, i, resp.Topic, resp.TopicID, code, code != resp.ErrorCode)
 	if p.AcksRaised && (resp.ErrorCode == wire.NotEnoughReplicas || resp.ErrorCode == wire.NotEnoughReplicasAfterAppend) {
 		s.client.CountException(counts.TooFewReplicas, resp.Topic, resp.TopicID, b.Messages)
 	}
-	if code != wire.None && sent.stamped {
-		s.showOnStatusPage(sent.to, sent.hasIDs)
-	}
 	if code != wire.None || b.Disposition == step.Untracked {
 		return
 	}
-	s.countLeftOut(b)
-	if offset < 0 && p.Group == nil {
+	if offset < 0 {
 		s.client.CountException(counts.UnknownOffset, resp.Topic, resp.TopicID, b.Messages)
 	}
-	if !sent.once || b.Retry {
-		s.countSentTwice(p, i, sent, resp)
+	if !sent.Once {
+		s.client.Counts().Idempotent.Add(uint64(max(0, b.Messages)))
 	}
 }
 
@@ -76,28 +66,6 @@ func (s *Pipeline) countLeftOut(b *step.Batch) {
 	if b.LeftOut > 0 {
 		s.client.CountStopped(&s.client.Counts().Retried, uint64(b.LeftOut-b.Unsure))
 		s.client.Counts().Unsure.Add(uint64(b.Unsure))
-	}
-}
-
-// countSentTwice counts the messages of batch i, which was sent into its slot a second time.
-func (s *Pipeline) countSentTwice(p *step.Request, i int, sent sentAs, resp *wire.ProduceResponsePartition) {
-	if s.sent.ReadOnce(p.Frame) != nil {
-		return
-	}
-	h, all := &s.sent.Partitions[i].Batch, s.client.Counts()
-	success := step.Success{Version: p.Version, Code: resp.ErrorCode, LogAppendTime: resp.LogAppendTime, LogStart: resp.LogStartOffset}
-	messages := uint64(max(0, h.RecordCount))
-	switch {
-	case !sent.stamped, sent.idempotent && p.Resent:
-		all.Idempotent.Add(messages)
-	case sent.idempotent, !s.client.HadBatch(sent.to, success, h.MaxTimestamp):
-		all.Unsure.Add(messages)
-	case p.Batches[i].Retry:
-		s.client.CountStopped(&all.Retried, messages)
-	case p.Resent:
-		s.client.CountStopped(&all.SentAgain, messages)
-	default:
-		s.client.CountStopped(&all.ByID, messages)
 	}
 }
 

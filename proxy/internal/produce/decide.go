@@ -46,14 +46,10 @@ func (s *Pipeline) Decide(p *step.Request) error {
 	if err := s.writers.AwaitRoom(); err != nil {
 		return err
 	}
-	hasRule := s.hasRule()
-	s.ask.NextRequest(!hasRule)
+	s.client.Produced++
+	s.ask.NextRequest()
 	p.AddBatches(&s.view)
-	allAnswered := takeResponses(p)
-	if allAnswered {
-		return s.dispatch(p)
-	}
-	if !s.writers.IsUsed() || hasRule || s.hasProducerID() { // a writer needs no connection to the client's broker, which may be gone
+	if !s.writers.IsUsed() || s.hasOwnSequences() { // a writer needs no connection to the client's broker, which may be gone
 		if err := s.conn.Connect(); err != nil {
 			return err
 		}
@@ -62,56 +58,51 @@ func (s *Pipeline) Decide(p *step.Request) error {
 		return err
 	}
 	if s.IsOld() {
-		return s.decideOld(p)
+		s.decideOld(p)
+		return nil
 	}
 	s.watchWritten()
 	if err := s.confirmTopics(p); err != nil {
 		return err
 	}
-	if err := s.stamping.LeaveOutRetries(p, s.keying.Memory() > 0); err != nil {
+	if err := s.takeForWriter(p); err != nil {
 		return err
 	}
-	if s.cfg.Keys != nil && !p.Acks0 {
-		err := s.keying.Decide(p)
-		s.stamping.FollowKeyed(p) // also after an error
-		if err != nil {
-			return err
-		}
-	}
-	if err := s.stamping.Take(p); err != nil {
-		return err
-	}
-	if hasRule && p.HasStamped() { // the writer must not overtake earlier batches with ids
-		if _, err := s.keying.AwaitEarlierBatches(true); err != nil {
-			return err
-		}
-	}
-	if p.Group != nil {
-		postponeUnstamped(p)
-	}
-	if err := s.tracking.Decide(p); err != nil {
+	if p.Acks0 {
+		s.finishAcks0(p)
+	} else if err := s.tracking.Decide(p); err != nil {
 		return err
 	}
 	if parts := s.view.Partitions; len(parts) > 0 && parts[len(parts)-1].TopicIndex == 0 {
 		p.Topic, p.TopicID = parts[0].Topic, parts[0].TopicID
 	}
 	s.raiseAcks(p)
-	return s.dispatch(p)
+	s.dispatch(p)
+	return nil
 }
 
-// hasRule reports whether a batch of the request has an enforced rule.
-func (s *Pipeline) hasRule() bool {
-	for i := 0; s.cfg.Keys != nil && i < len(s.view.Partitions); i++ {
-		if enforced, _ := s.keying.JoinConditions(&s.view.Partitions[i]); enforced {
-			return true
-		}
+// takeForWriter finds the batches that go to the writer. It answers those that are retries, and reads the ids of those
+// under a rule.
+func (s *Pipeline) takeForWriter(p *step.Request) error {
+	if err := s.keying.ChooseRules(p); err != nil {
+		return err
 	}
-	return false
+	if err := s.stamping.LeaveOutRetries(p); err != nil {
+		return err
+	}
+	if s.cfg.Keys != nil {
+		if err := s.keying.ReadIDs(p); err != nil {
+			return err
+		}
+		s.stamping.FollowRules(p)
+	}
+	return s.stamping.Take(p)
 }
 
-func (s *Pipeline) hasProducerID() bool {
+// hasOwnSequences reports whether a batch of the request goes to the broker with its client's producer id.
+func (s *Pipeline) hasOwnSequences() bool {
 	for i := range s.view.Partitions {
-		if s.view.Partitions[i].Batch.ProducerID >= 0 {
+		if part := &s.view.Partitions[i]; part.Batch.ProducerID >= 0 && !s.keying.HasRule(part) {
 			return true
 		}
 	}
@@ -168,21 +159,25 @@ func (s *Pipeline) raiseAcks(p *step.Request) {
 	}
 	needsAll := s.cfg.RaiseAcks && p.Repeatable() || p.HasIDs()
 	if p.Acks0 {
-		needsAll = !slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Disposition != step.Stamped })
+		needsAll = p.HasStamped()
 	}
 	if !needsAll {
 		return
 	}
+	p.AcksRaised = true
+	s.cfg.Stats.AcksRaised.Add(1)
+	if p.Acks0 && slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Disposition != step.Stamped }) {
+		return // the others are forwarded with acks=0, and the writer makes a request of its own
+	}
 	body := s.view.Body()
 	s.view.SetAcks(body, -1)
-	s.view.Acks, p.AcksRaised = -1, true
+	s.view.Acks = -1
 	s.view.SetTimeout(body, max(s.view.TimeoutMillis, step.RaisedTimeout))
-	s.cfg.Stats.AcksRaised.Add(1)
 }
 
 // dispatch builds the whole response to p if all its batches are answered locally. Otherwise it removes
 // the locally answered batches and those of the writer from what goes upstream.
-func (s *Pipeline) dispatch(p *step.Request) (err error) {
+func (s *Pipeline) dispatch(p *step.Request) {
 	s.completeSuccesses(p)
 	local, stamped := 0, 0
 	for i := range p.Batches {
@@ -192,9 +187,7 @@ func (s *Pipeline) dispatch(p *step.Request) (err error) {
 		case step.Local:
 			s.countLocal(p, i)
 			local++
-			if p.Group == nil && !p.HasResponse(i) { // a group counts its parts itself
-				s.client.CountLocalResponse(b, &s.view.Partitions[i])
-			}
+			s.client.CountLocalResponse(b, &s.view.Partitions[i])
 		}
 	}
 	s.countForwarded(p)
@@ -203,13 +196,13 @@ func (s *Pipeline) dispatch(p *step.Request) (err error) {
 		p.Response = append(p.Response[:0], 0, 0, 0, 0)
 		p.Response = s.view.AppendResponse(p.Response, func(i int) wire.PartitionResponse { return p.Batches[i].Response })
 		frame.SetLength(p.Response)
-		p.Response, err = forClient(p, p.Response)
-		p.IsAnswered = true
+		p.Sent, p.IsAnswered = nil, true
 	case local+stamped == len(p.Batches):
 		p.Sent, p.Awaited = nil, stamped
 	case local+stamped > 0:
-		if stamped > 0 {
-			p.Awaited = stamped + 1
+		p.Awaited = stamped
+		if stamped > 0 && !p.Acks0 {
+			p.Awaited++
 		}
 		keep := func(i int) bool {
 			return p.Batches[i].Disposition != step.Local && p.Batches[i].Disposition != step.Stamped
@@ -218,7 +211,6 @@ func (s *Pipeline) dispatch(p *step.Request) (err error) {
 		frame.SetLength(p.Split)
 		p.Sent = p.Split
 	}
-	return err
 }
 
 // Undo takes back what was decided on a request that is not forwarded after all.

@@ -20,12 +20,6 @@ func (s *Pipeline) Queued(p *step.Request) Missed { return s.stamping.Queued(p) 
 // BeforeDelivery is called before the response to p is written, if there is a journal.
 func (s *Pipeline) BeforeDelivery(p *step.Request) { s.stamping.BeforeDelivery(p) }
 
-// BeforePartialDelivery is BeforeDelivery for a group, if only the requests with a number below answered get
-// their responses.
-func (s *Pipeline) BeforePartialDelivery(p *step.Request, answered int) {
-	s.stamping.BeforePartialDelivery(p, answered)
-}
-
 // Delivered is called when the response to p has arrived, or may have.
 func (s *Pipeline) Delivered(p *step.Request) { s.stamping.Delivered(p) }
 

@@ -1,10 +1,10 @@
 package produce
 
 import (
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // A local success, which Oncegate gives without the broker, also has a log start offset and a log append time.
@@ -23,7 +23,7 @@ func (s *Pipeline) completeSuccesses(p *step.Request) {
 	var noStart, noTime []localSuccess
 	for i := range p.Batches {
 		b, part := &p.Batches[i], &s.view.Partitions[i]
-		if b.Disposition != step.Local || b.Response.ErrorCode != wire.None || p.HasResponse(i) {
+		if b.Disposition != step.Local || b.Response.ErrorCode != wire.None {
 			continue
 		}
 		one := localSuccess{i, topics.Partition{Topic: topic.Of(s.client.Topics, part), Index: part.Index}}
@@ -66,7 +66,7 @@ func (s *Pipeline) askStarts(p *step.Request, all []localSuccess) {
 	for n, one := range all {
 		partitions[n] = one.at
 	}
-	starts := s.ask.LogStarts(partitions)
+	starts := s.ask.ListOffsets(partitions, kafkalog.Oldest)
 	for _, one := range all {
 		start, ok := starts[one.at]
 		if ok && start.ErrorCode == wire.None {
@@ -79,25 +79,13 @@ func (s *Pipeline) askStarts(p *step.Request, all []localSuccess) {
 // readTimes reads the log append times of some batches from the logs. One partition is enough to learn
 // that a topic has no such times, or that the user may not read it.
 func (s *Pipeline) readTimes(p *step.Request, all []localSuccess) {
-	var topic uint32
-	var clock topics.Clock
-	var hidden bool
+	var without uint32 // the handle of the last topic for which that is so
 	for _, one := range all {
-		a := &p.Batches[one.i].Response
-		if one.at.Topic != topic || clock != topics.CreateTime && !hidden {
-			h, err := s.ask.ViewLog(one.i).HeaderAt(s.client.Ctx, a.BaseOffset)
-			topic, clock, hidden = one.at.Topic, topics.UnknownClock, upstream.IsFinal(err)
-			if h != nil && h.LogAppendTime() {
-				clock, a.LogAppendTime = topics.LogAppendTime, h.MaxTimestamp
-			} else if h != nil {
-				clock = topics.CreateTime
+		if a := &p.Batches[one.i].Response; one.at.Topic != without {
+			a.LogAppendTime = s.client.ReadAppendTime(s.client.Ctx, s.ask.ViewLog(one.i), one.at, a.BaseOffset)
+			if a.LogAppendTime < 0 {
+				without = one.at.Topic
 			}
 		}
-		s.client.Topics.WithLog(one.at, func(l *topics.Log) {
-			l.Hidden = hidden
-			if l.Clock == topics.UnknownClock {
-				l.Clock = clock
-			}
-		})
 	}
 }

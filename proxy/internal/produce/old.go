@@ -33,13 +33,13 @@ var (
 func (s *Pipeline) IsOld() bool { return s.view.Header.Version < wire.MinProduce }
 
 // decideOld does the work of Decide for a request of version 0 to 2.
-func (s *Pipeline) decideOld(p *step.Request) error {
+func (s *Pipeline) decideOld(p *step.Request) {
 	for i := range p.Batches {
 		if !s.admitOld(i) {
 			p.Batches[i].RespondLocally(step.Failure(wire.InvalidRecord))
 		}
 	}
-	return s.dispatch(p)
+	s.dispatch(p)
 }
 
 // PassOld handles a request of version 0 to 2 with acks=0. It returns what has to be forwarded, or nil.

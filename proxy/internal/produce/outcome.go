@@ -1,11 +1,9 @@
 package produce
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/retries"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -20,7 +18,7 @@ func (s *Pipeline) noteOutcome(p *step.Request, i int, topic []byte, id [16]byte
 	failures := &s.client.Counts().Failures
 	anyFailing := failures.NoteAnswer()
 	isStored := code == wire.None || code == wire.DuplicateSequenceNumber
-	if isStored && !anyFailing || !reachesClient(p, i, code) {
+	if isStored && !anyFailing {
 		return
 	}
 	b := &p.Batches[i]
@@ -33,14 +31,4 @@ func (s *Pipeline) noteOutcome(p *step.Request, i int, topic []byte, id [16]byte
 	now := time.Now()
 	failures.Fail(to, counts.Failure{Code: code, Local: isLocal, Idempotent: b.Tracked.Link != 0, Last: now})
 	retries.Of(s.cfg.Receipts).Resent.NoteFailure(s.client.Digest(), now.UnixMilli())
-}
-
-// reachesClient reports whether the client gets the code of batch i. The parts of a joined batch may be decided
-// again instead.
-func reachesClient(p *step.Request, i int, code int16) bool {
-	if p.Group == nil {
-		return true
-	}
-	j := p.Group.Joined[i]
-	return cmp.Or(j.Action, joinplan.After(code, len(j.Counts))) == joinplan.Respond
 }

@@ -1,10 +1,10 @@
 // Package produce takes a Produce request and its response through the steps.
 //
-// For a request (decide.go), keying, stamping and tracking each decide on the batches that they handle.
-// Batches that Oncegate answers itself are removed from the request. For a response (settle.go), each
-// batch's step learns the broker's result, and the local responses are merged in. The batches that stamping takes go
-// to the writer, whose results come back in written.go. delivery.go tells the
-// steps which responses have reached the client.
+// For a request (decide.go), keying, stamping and tracking each decide on the batches that they handle. Batches that
+// Oncegate answers itself are removed from the request. Those without a producer id, and those under a rule, go to the
+// writer, whose results come back in written.go. The others go to the client's broker. For its response (settle.go),
+// tracking learns the result, and the local responses are merged in. delivery.go tells the steps which responses have
+// reached the client.
 package produce
 
 import (
@@ -16,10 +16,8 @@ import (
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/keying"
-	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/stamping"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/tracking"
@@ -40,15 +38,13 @@ type Config struct {
 	Receipts       *receipts.Table
 	Keys           *keyed.Keys      // nil if no topic has a rule
 	Journal        *journal.Journal // nil for none
-	Producers      *pidpool.Pool
 	Writers        *writers.Table
 	Ends           *peer.Watch
-	ConnGeneration *atomic.Uint64 // see producerids.Config
+	ConnGeneration *atomic.Uint64 // see writer.Config
 
 	doubts   stamping.Doubts
 	writer   writer.Config
 	ask      ask.Config
-	pids     producerids.Config
 	tracking tracking.Config
 	stamping stamping.Config
 	keying   keying.Config
@@ -57,9 +53,8 @@ type Config struct {
 // InitSteps gives each step its part of c, and returns c. It must be called before the first connection.
 func (c *Config) InitSteps() *Config {
 	c.ask = ask.Config{Common: c.Common}
-	c.pids = producerids.Config{Common: c.Common, Pool: c.Producers, ConnGeneration: c.ConnGeneration}
 	c.tracking = tracking.Config{Common: c.Common, Windows: c.Windows}
-	c.stamping = stamping.Config{Common: c.Common, Stamp: c.Stamp, Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts}
+	c.stamping = stamping.Config{Common: c.Common, Stamp: c.Stamp, RaiseAcks0: c.RaiseAcks0, Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts}
 	c.doubts.MaxBytes, c.doubts.MaxAge = c.MemoryBudget/8, c.GiveUp
 	c.writer.Common, c.writer.ConnGeneration = c.Common, c.ConnGeneration
 	c.keying = keying.Config{Common: c.Common, Keys: c.Keys, Windows: c.Windows}
@@ -81,7 +76,6 @@ type Pipeline struct {
 	conn   step.Conn
 
 	ask      ask.Broker
-	pids     producerids.Producers
 	tracking tracking.Step
 	stamping stamping.Step
 	keying   keying.Step
@@ -110,14 +104,11 @@ func (s *Pipeline) Init(cfg *Config, client *step.Client, conn writer.Conn, rewr
 	s.cfg, s.client, s.conn, s.rewrite = cfg, client, client.Conn, rewrite
 	client.Writers = &s.writers
 	s.writers.Init(&cfg.writer, client, conn, owner{s})
-	replaceValues := s.stamping.ReplaceValues
 	s.ask.Init(&cfg.ask, client, &s.view)
-	s.pids.Init(&cfg.pids, client, &s.view, &s.ask)
-	s.tracking.Init(&cfg.tracking, client, &s.view, &s.sent, &s.ask, replaceValues)
-	s.stamping.Init(&cfg.stamping, client, &s.view, &s.sent, &s.ask, &s.pids, &s.writers)
-	s.keying.Init(&cfg.keying, client, &s.view, &s.sent, &s.ask, &s.pids, replaceValues)
+	s.tracking.Init(&cfg.tracking, client, &s.view, &s.sent, &s.ask, s.stamping.ReplaceValues)
+	s.stamping.Init(&cfg.stamping, client, &s.view, &s.ask, &s.writers)
+	s.keying.Init(&cfg.keying, client, &s.view, &s.ask, &s.writers, &s.stamping)
 	s.stamping.Rewrite = rewrite
-	s.keying.AwaitWriter = s.stamping.AwaitWriter
 }
 
 // AskAhead is called after a connection's first request, if that is ApiVersions; see ask.Broker.AskAhead.
@@ -131,20 +122,15 @@ func (s *Pipeline) Unregister() { s.stamping.Unregister() }
 
 // Close is called when the connection is over, and all its requests are settled or lost.
 func (s *Pipeline) Close() {
-	s.keying.LeaderChange.Leave()
 	s.stamping.Close()
 	s.writers.Look(s.cfg.Departed.Note)
 	s.stamping.Unregister()
-	s.pids.Close()
 	s.noteDeparture()
 }
 
-// ProducerIDs returns the producer ids that Oncegate uses for this connection's batches with ids.
-func (s *Pipeline) ProducerIDs() *producerids.Producers { return &s.pids }
-
-// Writers returns the writers for this connection's other batches without a producer id. The caller of Init must close them.
+// Writers returns the connection's writers. The caller of Init must close them.
 func (s *Pipeline) Writers() *writer.Set { return &s.writers }
 
 // HasStamped reports whether Oncegate has ever stamped a batch of this connection. Only then does it matter which
 // responses reach the client. Any goroutine may call it.
-func (s *Pipeline) HasStamped() bool { return s.writers.IsUsed() || s.pids.HadAny() }
+func (s *Pipeline) HasStamped() bool { return s.writers.IsUsed() }

@@ -32,9 +32,6 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 	if p.Resent && p.HasClientSequences() && slices.ContainsFunc(r.Partitions, isRefusedForNow) {
 		return nil, step.ErrClientMustResend
 	}
-	if err := s.keying.WriteRivalLetters(p, r, &s.sent); err != nil {
-		return nil, step.ErrClientMustResend
-	}
 	if s.client.Disconnected.Load() {
 		s.countAbandoned(p, slices.ContainsFunc(r.Partitions, func(resp wire.ProduceResponsePartition) bool { return resp.ErrorCode == wire.None }))
 	}
@@ -61,46 +58,39 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 		}
 		b := &p.Batches[i]
 		code, offset := resp.ErrorCode, resp.BaseOffset
-		sent := s.howSent(p, i, resp)
-		if code != wire.None && sent.stamped && produceerr.OfCode(code).Cause == produceerr.NotLeader {
-			s.pids.LeaderMoved(sent.to, p.Version, r.NodeEndpoints) // first, since settling wakes the next batch
+		sent := howSent(p, b)
+		if b.Disposition == step.Tracked {
+			if err := s.tracking.Settle(p, i, resp); err != nil {
+				return nil, err
+			}
 		}
-		if err := s.settleBatch(p, i, resp); err != nil {
-			return nil, err
-		}
-		s.setFields(p, i, sent, resp, response)
+		s.setFields(p, b, sent, resp, response)
 		if b.HasLocalResponse {
 			replaced, code, offset = true, b.Response.ErrorCode, b.Response.BaseOffset
 		}
 		s.countSettled(p, i, sent, resp, code, offset)
 		if code != wire.None {
-			if p.Group == nil { // a group counts its parts itself
-				s.cfg.Stats.Clients.Failed(s.client.Name(), code)
-			}
+			s.cfg.Stats.Clients.Failed(s.client.Name(), code)
 		} else if p.Resent && b.Disposition != step.Untracked {
 			s.cfg.Stats.Rescued.Add(1)
 			s.client.NoteStopped(stats.SentAgain, resp.Topic, resp.TopicID, resp.Index, offset)
 		} else if b.Retry {
 			s.cfg.Stats.Confirmed.Add(1)
 			s.cfg.Stats.Clients.Retried(s.client.Name())
-			how := stats.Answered
-			if sent.stamped {
-				how = stats.LeftOut
-			}
-			s.client.NoteStopped(how, resp.Topic, resp.TopicID, resp.Index, offset)
+			s.client.NoteStopped(stats.Answered, resp.Topic, resp.TopicID, resp.Index, offset)
 		}
 	}
 	for i := range p.Batches {
-		if f := p.Batches[i].Disposition; f == step.Tracked || f == step.Keyed {
+		if p.Batches[i].Disposition == step.Tracked {
 			return nil, &step.ProtocolError{Fault: "the broker's answer lacks a partition that is in the request"}
 		}
 	}
-	s.keying.Observe(p, r)
+	s.keying.Observe(p, r, &s.sent)
 	if p.HasStamped() {
 		return nil, s.keepResponses(p, r, response)
 	}
 	if !replaced && !p.IsSplit() {
-		return forClient(p, response)
+		return response, nil
 	}
 	if err := s.sent.ReadOnce(p.Frame); err != nil {
 		return nil, &step.ProtocolError{Fault: err.Error()}
@@ -109,7 +99,7 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 		return p.Batches[i].Response, p.Batches[i].HasLocalResponse
 	})
 	frame.SetLength(merged)
-	return forClient(p, merged)
+	return merged, nil
 }
 
 // isRefusedForNow reports whether a response means "not stored, try again" to a client.
@@ -117,62 +107,16 @@ func isRefusedForNow(resp wire.ProduceResponsePartition) bool {
 	return produceerr.OfCode(resp.ErrorCode).LooksRefusedForNow()
 }
 
-// settleBatch tells the step of batch i the broker's response.
-func (s *Pipeline) settleBatch(p *step.Request, i int, resp *wire.ProduceResponsePartition) error {
-	switch p.Batches[i].Disposition {
-	case step.Keyed:
-		m := s.keying.Settle(p, i, resp)
-		s.stamping.SettleKeyed(p, i, m)
-	case step.Tracked:
-		defer s.pids.NoteResponse() // a batch whose topic has just got a rule waits for this response
-		return s.tracking.Settle(p, i, resp)
-	}
-	return nil
-}
-
 // Lost tells the steps that the unanswered batches of p will get no response.
 func (s *Pipeline) Lost(p *step.Request) {
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	for i := range p.Batches {
-		b := &p.Batches[i]
-		switch b.Disposition {
-		case step.Tracked:
+		if b := &p.Batches[i]; b.Disposition == step.Tracked {
 			s.tracking.Lost(b)
-		case step.Keyed:
-			s.keying.Lost(&p.Stamps[i])
-		default:
-			continue
+			b.Disposition = step.Settled
 		}
-		b.Disposition = step.Settled
 	}
-}
-
-// GiveUp returns a response with a retriable error for a request that the broker will not answer. Nobody
-// knows whether its batches are stored.
-//
-// An idempotent client could take any error for "not stored", and use the sequence numbers for other records.
-// So GiveUp returns nil for such a client's request. The client only sees its connection end, as without Oncegate.
-// The same holds for a request of which the writer has a batch.
-func (s *Pipeline) GiveUp(p *step.Request, code int16) []byte {
-	if p.HasStamped() || s.sent.Read(p.Frame) != nil || p.HasClientSequences() {
-		return nil
-	}
-	s.Lost(p)
-	response := s.sent.AppendResponse(make([]byte, frame.LengthPrefix, 256), func(i int) wire.PartitionResponse {
-		if p.Batches[i].HasLocalResponse {
-			return p.Batches[i].Response
-		}
-		if p.Group == nil {
-			s.cfg.Stats.Clients.Failed(s.client.Name(), code)
-		}
-		s.noteOutcome(p, i, s.sent.Partitions[i].Topic, s.sent.Partitions[i].TopicID, code, true)
-		return step.Failure(code)
-	})
-	frame.SetLength(response)
-	s.stamping.Fail(p)
-	response, _ = forClient(p, response)
-	return response
 }
 
 // LeaderMoved refreshes the metadata, and reports whether another broker now leads a partition that this

@@ -18,7 +18,10 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 		case step.Transactional:
 			unchanged++
 			how = roster.InTransaction
-		case step.Stamped, step.Keyed:
+		case step.Stamped:
+			if p.Batches[i].Rule != nil { // it is counted once the filter has decided
+				continue
+			}
 			stamped++
 		case step.Untracked:
 			unprotected++
@@ -29,7 +32,7 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 		protectedRecords += uint64(max(0, s.view.Partitions[i].Batch.RecordCount))
 	}
 	if unprotected > 0 {
-		how = s.unstamped()
+		how = s.unstamped(p)
 	}
 	s.notePassing(how)
 	counters := s.cfg.Stats
@@ -38,7 +41,7 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 	} else if unchanged > 0 {
 		counters.Forwarded.Add(unchanged)
 	}
-	if stamped > 0 && p.Group == nil {
+	if stamped > 0 {
 		counters.Stamped.Add(stamped)
 	}
 	if protectedRecords > 0 {
@@ -50,7 +53,10 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 }
 
 // unstamped returns why batches without a producer id are forwarded unchanged.
-func (s *Pipeline) unstamped() roster.How {
+func (s *Pipeline) unstamped(p *step.Request) roster.How {
+	if p.Acks0 {
+		return roster.NotAnswered
+	}
 	if s.IsOld() {
 		return roster.OldProtocol
 	}
@@ -108,7 +114,6 @@ func (s *Pipeline) Look(v *roster.View) {
 		v.Lines[roster.Anywhere(owner, how)] = roster.Entry{}
 	}
 	s.countAwaited(v.InFlight)
-	s.pids.Look(v.Lines)
 	s.writers.Look(v.Lines.Add)
 }
 
@@ -160,7 +165,7 @@ func (s *Pipeline) InFlight() (requests, batches int) {
 		requests++
 		for j := range p.Batches {
 			// The disposition of a tracked batch changes without the lock, so it is not read.
-			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Disposition == step.Transactional || b.Disposition == step.Stamped && !b.IsDone || b.Disposition == step.Keyed {
+			if b := &p.Batches[j]; b.Tracked.Link != 0 || b.Disposition == step.Transactional || b.Disposition == step.Stamped && !b.IsDone {
 				batches++
 			}
 		}

@@ -22,18 +22,22 @@ type owner struct{ *Pipeline }
 func (s owner) Stamped(part *writer.Part)   { s.stamping.Stamped(part) }
 func (s owner) Unstamped(part *writer.Part) { s.stamping.Unstamped(part) }
 
+func (s owner) Filter(jobs []*writer.Job) { s.keying.Filter(jobs) }
+
 func (s owner) Done(part *writer.Part) {
 	p := part.Request
 	b := &p.Batches[part.Index]
 	b.WrittenAt = step.UnknownOffset
 	s.stamping.Settle(part)
+	if b.Rule != nil {
+		s.countFiltered(part)
+	}
 	if part.Outcome == core.Stored {
-		b.WrittenAt = part.Response.BaseOffset
 		s.noteWritten(part)
 	} else {
 		s.noteNotWritten(part)
 	}
-	s.noteOutcome(p, part.Index, []byte(part.To.Name), part.To.TopicID, b.Response.ErrorCode, b.Response.ErrorCode != part.Response.ErrorCode)
+	s.noteOutcome(p, part.Index, []byte(part.To.Name), part.To.TopicID, b.Response.ErrorCode, b.Response.ErrorCode != part.Response.ErrorCode || part.IsOwnError)
 	s.conn.Lock()
 	b.IsDone = true
 	s.countDown(p, &s.written)
@@ -44,21 +48,49 @@ func (s *Pipeline) noteWritten(part *writer.Part) {
 	p, to := part.Request, &part.To
 	b, a := &p.Batches[part.Index], part.Response
 	s.countLeftOut(b)
-	if b.Response.BaseOffset < 0 && p.Group == nil && !p.Acks0 {
+	if b.Response.BaseOffset < 0 && !p.Acks0 {
 		s.client.CountException(counts.UnknownOffset, []byte(to.Name), to.TopicID, b.Messages)
 	}
 	if part.Resent {
 		s.countResent(part)
 	}
-	s.setLogFields(p.Version, sentAs{to: to.Partition, stamped: true, once: !part.Resent, newest: part.Newest}, a, &b.Response)
+	if part.Origin != core.Filtered { // the filter has done that for its batch
+		b.WrittenAt = part.WrittenAt
+		s.client.SetLogFields(p.Version, step.Sent{To: to.Partition, Stamped: true, Once: !part.Resent, Newest: part.Newest}, a, &b.Response)
+	}
+}
+
+// countFiltered counts a batch under a rule. Only now is it known whether the batch was written.
+func (s *Pipeline) countFiltered(part *writer.Part) {
+	to, counters, count := &part.To, s.cfg.Stats, part.Header().RecordCount
+	switch {
+	case part.IsOwnError:
+		counters.Refused.Add(1)
+	case part.Skipped == count:
+		s.client.CountDuplicate(len(part.Batch))
+		s.client.NoteStopped(stats.LeftOut, []byte(to.Name), to.TopicID, to.Index, part.Response.BaseOffset)
+		s.showOnStatusPage(to.Partition, true)
+		if a := &part.Response; a.BaseOffset >= 0 && a.BaseOffset < a.LogStartOffset {
+			s.client.CountException(counts.Deleted, []byte(to.Name), to.TopicID, count)
+		}
+	case part.Skipped > 0:
+		counters.PartlyLeftOut.Add(1)
+		counters.Clients.Retried(s.client.Name())
+		fallthrough
+	default:
+		counters.Stamped.Add(1)
+		counters.RecordsProtected.Add(uint64(count - part.Skipped))
+	}
 }
 
 // countResent counts the messages of a part that the writer has sent more than once.
 func (s *Pipeline) countResent(part *writer.Part) {
 	to, a := &part.To, &part.Response
-	messages, all := uint64(part.Header().RecordCount), s.client.Counts()
+	messages, all := uint64(part.Header().RecordCount-part.Skipped), s.client.Counts()
 	hadBatch := s.client.HadBatch(to.Partition, step.Success{Version: to.Version, LogAppendTime: a.LogAppendTime, LogStart: a.LogStartOffset}, part.Newest)
 	switch {
+	case part.Header().ProducerID >= 0 && (hadBatch || part.Lost):
+		all.Idempotent.Add(messages)
 	case hadBatch && !part.Request.Acks0:
 		s.client.CountStopped(&all.SentAgain, messages)
 	case part.Lost:
@@ -79,13 +111,12 @@ func (s *Pipeline) noteNotWritten(part *writer.Part) {
 	if code := part.Response.ErrorCode; p.AcksRaised && !p.Acks0 && (code == wire.NotEnoughReplicas || code == wire.NotEnoughReplicasAfterAppend) {
 		s.client.CountException(counts.TooFewReplicas, []byte(to.Name), to.TopicID, b.Messages)
 	}
-	s.showOnStatusPage(to.Partition, false)
-	if p.Group == nil && (p.Acks0 || !s.client.Disconnected.Load()) { // a group counts its parts itself
+	s.showOnStatusPage(to.Partition, b.Rule != nil)
+	if p.Acks0 || !s.client.Disconnected.Load() {
 		s.cfg.Stats.Clients.Failed(s.client.Name(), b.Response.ErrorCode)
 	}
-	if p.Acks0 { // a broker closes the connection then, so that the client asks for metadata
-		s.client.NoticeUnheardLoss(to.Name)
-		s.conn.StopReading()
+	if p.Acks0 {
+		s.refuseUnheard(to.Name)
 	}
 }
 
@@ -152,5 +183,5 @@ func (s *Pipeline) responseTo(p *step.Request, v *step.View) (response []byte, e
 	if s.client.Disconnected.Load() && p.Sent == nil {
 		s.countAbandoned(p, isStored)
 	}
-	return forClient(p, response)
+	return response, nil
 }

@@ -22,7 +22,6 @@ type Batch struct {
 	Values    string // one record for each letter; replaces count
 	IDs       string // words: one record for each, with this header "id" unless it is "-", and an equal value if values is empty
 	Keyed     bool   // every record has the key "k"
-	Large     bool   // a header makes it too large to be joined, so several such batches with ids can be in flight
 	Timestamp int64
 }
 
@@ -74,9 +73,6 @@ func (b Batch) Encode() []byte {
 			}
 		}
 		records = append(records, r)
-	}
-	if b.Large {
-		records[0].Headers = append(records[0].Headers, kmsg.Header{Key: "padding", Value: make([]byte, 260<<10)})
 	}
 	header := kmsg.RecordBatch{FirstTimestamp: b.Timestamp, MaxTimestamp: b.Timestamp, ProducerID: b.PID, ProducerEpoch: b.Epoch, FirstSequence: b.First}
 	return batches.Of(header, records...)

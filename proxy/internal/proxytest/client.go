@@ -96,8 +96,9 @@ func (c *Client) Ask(req kmsg.Request) kmsg.Response {
 // MustBeClosed fails unless the proxy closes the connection without sending anything more.
 func (c *Client) MustBeClosed() {
 	c.T.Helper()
-	if n, err := c.Conn.Read(make([]byte, 1)); n > 0 || err == nil {
-		c.T.Fatal("got data, want the end of the connection")
+	data := make([]byte, 64)
+	if n, err := c.Conn.Read(data); n > 0 || err == nil {
+		c.T.Fatalf("got %q, want the end of the connection", data[:n])
 	} else if ne, ok := err.(net.Error); ok && ne.Timeout() {
 		c.T.Fatal("the connection stays open")
 	}
@@ -260,11 +261,11 @@ func (c *Client) As(user, password string) *Client {
 func (r *Rig) HangUp(t *testing.T, c *Client, batches ...Batch) {
 	t.Helper()
 	sessions := func() int { return r.Sum(func(*Session) int { return 1 }) }
-	before, open := r.Stats().Stamped.Load(), r.OpenCopies()
+	open := r.OpenCopies()
 	release := make(chan struct{})
-	r.HoldProduce(release)
+	held := r.HoldProduce(release)
 	c.Send(ProduceRequest(9, 1, batches...))
-	Eventually(t, "the request is forwarded", func() bool { return r.Stats().Stamped.Load() == before+uint64(len(batches)) })
+	<-held
 	all := sessions()
 	c.Conn.Close()
 	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == open+len(batches) })

@@ -15,7 +15,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/listen"
-	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/relay"
@@ -32,7 +31,6 @@ type Parts struct {
 	Memory         *budget.Budget
 	Receipts       *receipts.Table
 	Keys           *keyed.Keys
-	Producers      *pidpool.Pool
 	Ends           *peer.Watch
 	ConnGeneration *atomic.Uint64
 	Handshakes     *atomic.Int64
@@ -52,7 +50,6 @@ func PartsOf(p *proxy.Proxy) Parts {
 		Memory:         *field[*budget.Budget](p, "budget"),
 		Receipts:       *field[*receipts.Table](p, "receipts"),
 		Keys:           *field[*keyed.Keys](p, "keys"),
-		Producers:      field[pidpool.Pool](p, "producers"),
 		Ends:           *field[*peer.Watch](p, "ends"),
 		ConnGeneration: field[atomic.Uint64](p, "connGeneration"),
 		Handshakes:     field[atomic.Int64](p, "handshakes"),
@@ -90,4 +87,9 @@ func (p *Parts) WatchSessions() {
 	for _, s := range p.allSessions() {
 		s.Watch(p.Common.Clock.Now(), p.Memory.IsScarce(), p.Relay.Room.IsAwaited())
 	}
+}
+
+// FreeProducers returns how many producer ids for plain batches no connection uses. None may come or go meanwhile.
+func (p *Parts) FreeProducers() int {
+	return reflect.ValueOf(p.Relay.Produce).Elem().FieldByName("writer").FieldByName("pool").FieldByName("free").Len()
 }

@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/redis"
@@ -161,7 +161,7 @@ func Expect[T any](t *testing.T, what string, got, want T) {
 
 // ByID makes a request name the topic by its id.
 func (r *Rig) ByID(req *kmsg.ProduceRequest) *kmsg.ProduceRequest {
-	if req.Version >= producerids.NamesByID {
+	if req.Version >= wire.ProduceByID {
 		req.Topics[0].TopicID = r.Broker.TopicInfo(Topic).TopicID
 	}
 	return req

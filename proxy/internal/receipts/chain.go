@@ -1,6 +1,7 @@
 package receipts
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
@@ -38,21 +39,38 @@ func (r *Table) Near(c *stamp.Copy) int64 {
 // find passes what a search has found to the core. held has the records of the batch at offset, and c begins after
 // the first few of them. If that batch was joined, it also settles c's other parts. The caller holds mu.
 func (r *Table) find(t *stamp.Table, c *stamp.Copy, held []stamp.Record, offset int64, before int32) {
-	_, isChained := r.locations[c]
+	own, isChained := r.locations[c]
+	if isChained && held == nil && c.State == stamp.Taken { // its other parts would search in vain, too
+		for part := range r.siblingsOf(c, own.Before) {
+			if part.State == stamp.Taken {
+				t.Find(part, nil, unknownOffset)
+			}
+		}
+	}
 	if !isChained || before == 0 && len(held) <= len(c.Records) || int(before) >= len(held) {
 		t.Find(c, held, offset)
 		return
 	}
-	first := sequence.Add(c.Slot.First, -before)
-	for part, l := range r.locations {
-		slot := part.Slot
-		isSibling := part.Place == c.Place && slot.ProducerID == c.Slot.ProducerID && slot.Epoch == c.Slot.Epoch && sequence.Add(slot.First, -l.Before) == first
-		end := int(l.Before) + len(part.Records)
-		if isSibling && part != c && part.State == stamp.Unknown && part.Records != nil && end <= len(held) {
+	for part, l := range r.siblingsOf(c, before) {
+		if end := int(l.Before) + len(part.Records); (part.State == stamp.Unknown || part.State == stamp.Taken) && end <= len(held) {
 			t.Find(part, held[l.Before:end], offset+int64(l.Before))
 		}
 	}
 	t.Find(c, held[before:], offset+int64(before))
+}
+
+// siblingsOf yields the other open parts of a joined batch, in which so many records come before c. The caller holds mu.
+func (r *Table) siblingsOf(c *stamp.Copy, before int32) iter.Seq2[*stamp.Copy, Location] {
+	first := sequence.Add(c.Slot.First, -before)
+	return func(yield func(*stamp.Copy, Location) bool) {
+		for part, l := range r.locations {
+			slot := part.Slot
+			isSibling := part.Place == c.Place && slot.ProducerID == c.Slot.ProducerID && slot.Epoch == c.Slot.Epoch && sequence.Add(slot.First, -l.Before) == first
+			if isSibling && part != c && part.Records != nil && !yield(part, l) {
+				return
+			}
+		}
+	}
 }
 
 // AreInDoubt reports whether some copies are all open and in doubt, and no retry was written into their slots.

@@ -43,38 +43,6 @@ func (r *Table) BeforeDelivery(b *Batch) {
 	r.spendInJournal(b.Claims)
 }
 
-// BeforePartialDelivery is BeforeDelivery for the first count records of the client's batch. The others stay in the
-// journal, so that their retry is recognised after a kill.
-func (r *Table) BeforePartialDelivery(b *Batch, count int) {
-	sent := count
-	if b.Claims != nil {
-		r.spendInJournal(b.Claims[:count])
-		for _, c := range b.Claims[:count] {
-			if c.Copy != nil {
-				sent--
-			}
-		}
-	}
-	if b.note == nil {
-		return
-	}
-	if b.Records == nil {
-		b.Records, _ = r.Digest(b.note.Bytes()) // without digests, the batch is forgotten
-	}
-	if sent >= len(b.Records) {
-		b.forget()
-		return
-	}
-	if b.note.InFlight() { // only a note with digests has a mark for each record
-		entry := journalEntry(b.Place, b.topic, b.Slot, time.Now().UnixMilli())
-		b.note = r.cfg.Journal.Missed(&entry, b.Records, b.note)
-		b.note.SetStored(b.Offset)
-	}
-	for i := range sent {
-		b.note.SetOpen(i, false)
-	}
-}
-
 // spendInJournal marks the receipts that a batch has claimed as used.
 func (r *Table) spendInJournal(claims []stamp.Claim) {
 	if claims == nil {

@@ -107,27 +107,6 @@ func TestEachRecordPaysOnceAcrossKills(t *testing.T) {
 	pay("all are answered")
 }
 
-// The client gets the successes for a joined batch part by part. After a kill, exactly the other parts pay.
-func TestJoinedBatchIsDeliveredInParts(t *testing.T) {
-	p := start(t, t.TempDir())
-	b := &Batch{Batch: stamp.Batch{Place: place, Sent: true}, Records: []stamp.Record{{Sum: 1}, {Sum: 1}, {Sum: 2}}}
-	p.Sending(b, journal.Alone, Topic{}, time.Now().UnixMilli(), true, []byte("a batch"), nil)
-	p.RecordOutcome(b, stamp.Stored, 10)
-	for n, want := range [][]int64{{11, 12}, {12}, nil} {
-		p.BeforePartialDelivery(b, n+1)
-		next := p.next(t)
-		var got []int64
-		for _, r := range b.Records {
-			if retry := next.retry(r.Sum); retry.Claims != nil {
-				got = append(got, retry.Claims[0].Offset())
-			}
-		}
-		if !slices.Equal(got, want) {
-			t.Errorf("after %d successes, the offsets %v pay; want %v", n+1, got, want)
-		}
-	}
-}
-
 // One of two equal records has paid before a kill. The next process finds the batch in the log. The
 // other record must keep its own offset.
 func TestEqualRecordsKeepTheirOffsets(t *testing.T) {

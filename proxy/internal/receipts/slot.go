@@ -69,7 +69,7 @@ type Searcher func(context.Context, kafkalog.Search) (kafkalog.Found, error)
 
 // finderLog is a log that can only be searched.
 type finderLog struct {
-	kafkalog.PartitionLog
+	resolve.Log
 	find  Searcher
 	found *kafkalog.Found // the last result
 }

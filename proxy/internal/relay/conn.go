@@ -17,21 +17,18 @@ type conn struct{ s *Session }
 func (c conn) Lock()                                       { c.s.mu.Lock() }
 func (c conn) Unlock()                                     { c.s.mu.Unlock() }
 func (c conn) Wake()                                       { c.s.wakeUp() }
-func (c conn) FlushResponses()                             { c.s.out.flushAll() }
+func (c conn) FlushResponses()                             { c.s.out.flush() }
 func (c conn) CheckForDisconnect(now int64, mayProbe bool) { c.s.out.checkForDisconnect(now, mayProbe) }
 func (c conn) Kill()                                       { c.s.Kill() }
 func (c conn) Connect() error                              { return c.s.up.ensureConnected() }
-func (c conn) FlushRequests()                              { c.s.reader.flush() }
 func (c conn) HasMore() bool                               { return c.s.reader.in.HasMore() }
-func (c conn) HasUnread() bool                             { return c.s.reader.in.HasUnread() }
 func (c conn) Reads() uint64                               { return c.s.reader.in.Reads() }
 func (c conn) StopReading()                                { c.s.reader.in.Stop() }
-func (c conn) StopWhenCaughtUp()                           { c.s.reader.stop.whenCaughtUp = true }
 func (c conn) Log() *zap.Logger                            { return c.s.client.Log() }
 func (c conn) SetUser(user string)                         { c.s.reader.setUser(user) }
 func (c conn) LogsInItself()                               { c.s.client.SASLPassthrough.Store(true) }
 
-func (c conn) Flush() { c.s.reader.flushBeforeWait() }
+func (c conn) Flush() { c.s.reader.flush() }
 
 func (c conn) RoundTrip(req kmsg.Request) func() ([]byte, error) { return c.s.reader.roundTrip(req) }
 

@@ -9,7 +9,7 @@ import (
 func (s *Session) Unconfirmed() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for n < s.out.unconfirmed.size && s.out.unconfirmed.at(n).end() <= s.out.accepted.Load() {
+	for n < s.out.unconfirmed.size && s.out.unconfirmed.at(n).upTo <= s.out.accepted.Load() {
 		n++
 	}
 	return n

@@ -122,7 +122,7 @@ func (s *Session) finishIfDone() {
 	isFinished := s.isFinished()
 	s.mu.Unlock()
 	if isFinished {
-		s.out.flushAll()
+		s.out.flush()
 		s.finish()
 	}
 }

@@ -60,10 +60,7 @@ func (o *outbox) recordDisconnect(arrived int64) {
 	var missed produce.Missed
 	for i := range o.unconfirmed.size {
 		p := o.unconfirmed.at(i)
-		if p.Group != nil {
-			p.Group.Delivered = p.Delivery.Within(arrived)
-		}
-		if p.end() > arrived {
+		if p.upTo > arrived {
 			missed = o.s.pipe.Miss(&p.Request, missed)
 		}
 	}

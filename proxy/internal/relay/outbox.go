@@ -25,7 +25,6 @@ type outbox struct {
 	caughtUp  atomic.Int64 // when the kernel last held no unread request
 	arrived   func() int64 // lastArrived, called only once
 	pacer     *pacer       // nil unless responses may be held back
-	pastHints uint64       // the requests from before so many leader hints are answered
 
 	// unconfirmed holds the requests whose stamped batches were answered with success, until the
 	// client's machine has acknowledged the response in TCP. The session's mu guards it.
@@ -67,21 +66,15 @@ func (o *outbox) emit(p *pending, response []byte) {
 // buffer appends the response to p, which has left the queue of requests. It also decides when
 // p's memory is released; mu and the session's mu are held.
 func (o *outbox) buffer(p *pending, response []byte) {
-	o.pastHints = max(o.pastHints, p.pastHints)
 	o.s.watch.Gathered(&p.Request)
 	if p.isInternal() || p.Acks0 {
 		p.next, o.toRelease = o.toRelease, p
 		return
 	}
-	if len(p.Batches) > 0 && o.isPacing() {
-		o.noteErrors(p.Version, response)
-	}
 	if len(p.Batches) > 0 && !o.produced.Load() {
 		o.produced.Store(true)
 	}
-	if p.Delivery != nil {
-		p.Delivery.Add(o.nextResponseAt(), response)
-	}
+	o.noteErrors(p)
 	if o.early && len(response) > 0 {
 		if response[0] != 0 { // a response of 16 MiB or more can't follow the early zero byte
 			o.noteDisconnect()
@@ -109,14 +102,6 @@ func (o *outbox) append(b []byte) {
 		o.parts = frame.Append(o.parts, b)
 		o.size += int64(len(b))
 	}
-}
-
-// nextResponseAt returns how many bytes come before the next response; mu is held.
-func (o *outbox) nextResponseAt() int64 {
-	if o.early {
-		return o.offered.Load() + o.size - 1
-	}
-	return o.offered.Load() + o.size
 }
 
 // emitReady buffers the complete responses at the head of the queue.
@@ -185,17 +170,9 @@ func (o *outbox) journalResponses() {
 	}
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
-	from := o.offered.Load()
-	to := from + o.size
-	for i := o.unconfirmed.size - 1; i >= 0; i-- {
-		switch p := o.unconfirmed.at(i); {
-		case p.end() <= from && p.Delivery == nil:
-			return
-		case p.end() <= from: // an earlier group may have parts of later requests
-		case p.end() <= to:
+	for i := o.unconfirmed.size - 1; i >= 0 && o.unconfirmed.at(i).upTo > o.offered.Load(); i-- {
+		if p := o.unconfirmed.at(i); p.upTo <= o.offered.Load()+o.size { // otherwise the pacer holds it back
 			o.s.pipe.BeforeDelivery(&p.Request)
-		case p.Group != nil:
-			o.s.pipe.BeforePartialDelivery(&p.Request, p.Delivery.Within(to))
 		}
 	}
 }
@@ -231,7 +208,7 @@ func (o *outbox) forgetArrived() {
 func (o *outbox) releaseDelivered(upTo int64) {
 	var list *pending
 	o.s.mu.Lock()
-	for o.unconfirmed.size > 0 && o.unconfirmed.at(0).end() <= upTo {
+	for o.unconfirmed.size > 0 && o.unconfirmed.at(0).upTo <= upTo {
 		p := o.unconfirmed.pop()
 		o.unconfirmedBytes -= len(p.Frame)
 		p.next, list = list, p

@@ -5,7 +5,6 @@ import (
 
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 )
 
 // routeProduce lets the pipeline decide on a Produce request, and forwards what is new. It
@@ -26,79 +25,56 @@ func (r *requestReader) routeProduce(h *wire.RequestHeader, request []byte, c *f
 		r.flushAndRelease(cost)
 		return nil
 	}
-	if !wantsResponse && s.pipe.Writes() {
-		return r.routeWritten(h, request, c, cost)
+	if !wantsResponse && s.pipe.Pass(len(request)) {
+		r.forward(nil, request)
+		r.flushAndRelease(cost)
+		return nil
+	}
+	cost, err = r.reserveProduce(len(request), cost)
+	if err != nil {
+		return err
 	}
 	if !wantsResponse {
-		isUnchanged := s.pipe.Pass(len(request))
-		if isUnchanged {
-			r.forward(nil, request)
-			r.flushAndRelease(cost)
-			return nil
-		}
+		s.mu.Lock()
+		s.up.renewal.usesAcks0 = true
+		s.mu.Unlock()
 	}
-	cost, err = r.reserveProduce(len(request), cost)
-	if err != nil {
-		return err
-	}
-	return r.writer.Write(coalesce.Request{Header: *h, Frame: request, Chunk: c, Cost: cost, WantsResponse: wantsResponse})
-}
-
-// routeWritten routes a request with acks=0 whose batches go to the writer.
-func (r *requestReader) routeWritten(h *wire.RequestHeader, request []byte, c *frame.Chunk, cost int64) (err error) {
-	cost, err = r.reserveProduce(len(request), cost)
-	if err != nil {
-		return err
-	}
-	r.s.mu.Lock()
-	r.s.up.renewal.usesAcks0 = true
-	r.s.mu.Unlock()
-	return r.decide(&coalesce.Request{Header: *h, Frame: request, Chunk: c, Cost: cost})
-}
-
-// routeReserved routes a Produce request whose memory is reserved.
-func (r *requestReader) routeReserved(next coalesce.Request) error {
-	if !next.WantsResponse {
-		return r.routeAcks0(&next)
-	}
-	return r.decide(&next)
-}
-
-// decide lets the pipeline decide on a request, and queues it.
-func (r *requestReader) decide(next *coalesce.Request) (err error) {
-	s := r.s
-	begun := next.Responses != nil // a group has stored some of its batches already
-	if !begun && s.isTooLate() {
-		s.memory.Release(next.Cost)
+	if s.isTooLate() {
+		s.memory.Release(cost)
 		return frame.ErrStopped
 	}
 	if s.pipe.HasStamped() {
 		s.out.forgetIfMany()
 	}
-	p := s.newPending(&next.Header)
-	p.handling, p.Group, p.Responses, p.Delivery = handleProduce, next.Group, next.Responses, next.Delivery
-	p.Acks0 = !next.WantsResponse
-	p.keep(next.Frame, next.Chunk, next.Cost)
-	err = s.pipe.Decide(&p.Request)
-	switch {
-	case err != nil:
-	case p.IsForwarded() && !begun && s.isTooLate(): // the decision may have waited
-		err = frame.ErrStopped
-	case p.Acks0 && p.IsForwarded() && p.Awaited != len(p.Batches): // the writer can't take it after all
+	p := s.newPending(h)
+	p.handling, p.Acks0 = handleProduce, !wantsResponse
+	p.keep(request, c, cost)
+	if err := r.decide(p); err != nil {
 		s.pipe.Undo(&p.Request)
-		r.forward(nil, next.Frame)
+		s.release(p)
+		return err
+	}
+	return nil
+}
+
+// decide lets the pipeline decide on a request, and queues it.
+func (r *requestReader) decide(p *pending) error {
+	if err := r.s.pipe.Decide(&p.Request); err != nil {
+		return err
+	}
+	if p.Acks0 && p.Sent != nil { // the writer has not taken these batches, and no response comes for them
+		r.forward(nil, p.Sent)
 		r.flush()
-		s.release(p)
-	case p.IsForwarded():
-		err = r.forwardProduce(p)
-	default:
+		p.Sent, p.IsAnswered = nil, p.Awaited == 0
+	}
+	switch {
+	case !p.IsForwarded():
 		r.enqueueAnswered(p)
+		return nil
+	case r.s.isTooLate(): // the decision may have waited
+		return frame.ErrStopped
 	}
-	if err != nil {
-		s.pipe.Undo(&p.Request)
-		s.release(p)
-	}
-	return err
+	return r.forwardProduce(p)
 }
 
 // forwardProduce queues a request for the broker after the pipeline has decided on it.
@@ -128,22 +104,6 @@ func (r *requestReader) forwardProduce(p *pending) error {
 	}
 	s.pipe.ReadMissed(missed)
 	return nil
-}
-
-// routeAcks0 handles a Produce request with acks=0 whose messages have ids.
-func (r *requestReader) routeAcks0(next *coalesce.Request) (err error) {
-	s := r.s
-	s.mu.Lock()
-	s.serving = true
-	s.up.renewal.usesAcks0 = true
-	s.up.writesForAcks0 = true
-	s.mu.Unlock()
-	rest, err := s.pipe.WriteAcks0(next.Frame, next.Group)
-	if rest != nil {
-		r.forward(nil, rest)
-	}
-	r.flushAndRelease(next.Cost)
-	return err
 }
 
 // reserveProduce takes the memory that a Produce request of size bytes needs until it is answered.

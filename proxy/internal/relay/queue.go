@@ -29,10 +29,9 @@ type pending struct {
 
 	cost int64 // bytes taken from the memory budget
 	// internal receives the response if the request is Oncegate's own. It is nil for a client's request.
-	internal  chan<- []byte
-	upTo      int64    // position in the client's byte stream at which its response ends
-	pastHints uint64   // see outbox.endPacing
-	next      *pending // the next one in a list of requests to release
+	internal chan<- []byte
+	upTo     int64    // position in the client's byte stream at which its response ends
+	next     *pending // the next one in a list of requests to release
 }
 
 // allocPending returns a pending request that has room for one batch and one stamp. That takes one
@@ -53,14 +52,6 @@ func (p *pending) keep(request []byte, c *frame.Chunk, cost int64) {
 		c.Retain()
 	}
 	p.Chunk, p.Frame, p.Sent, p.cost = c, request, request, cost
-}
-
-// end returns how many bytes the client must receive to have all responses that depend on p. The session's mu is held.
-func (p *pending) end() int64 {
-	if p.Group != nil {
-		return p.Delivery.End(p.Group.Last)
-	}
-	return p.upTo
 }
 
 // isInternal reports whether p is Oncegate's own request. The client gets no response to it.

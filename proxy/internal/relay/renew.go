@@ -47,9 +47,6 @@ type renewal struct {
 // adopt sets the session's upstream connection to up. ends is when its authentication expires, or zero if it
 // never does; mu and the session's mu are held.
 func (u *uplink) adopt(up net.Conn, ends time.Time) {
-	if u.conn != up {
-		u.s.client.Uplinks.Add(1)
-	}
 	u.conn = up
 	u.wasReset.Store(false)
 	if u.renewal.replaced != nil {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/peer"
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
@@ -63,7 +62,6 @@ func (r *responseReader) repair(up net.Conn, cause error) (next net.Conn, goesOn
 			}
 			r.s.cfg.Stats.GaveUp.Add(1)
 			r.s.client.Log().Warn("gave up on unanswered requests; the client has to send again", zap.Duration("after", r.s.cfg.GiveUp))
-			r.failAll(wire.RequestTimedOut)
 			return nil, false
 		}
 		ctx, cancel := context.WithDeadline(r.s.client.Ctx, deadline)
@@ -72,7 +70,6 @@ func (r *responseReader) repair(up net.Conn, cause error) (next net.Conn, goesOn
 		switch {
 		case err == nil && !r.s.client.SameCluster():
 			up.Close()
-			r.failAll(wire.NotLeaderOrFollower)
 			return nil, false
 		case err == nil:
 			isSending = r.s.up.sendAgain(up, ends)
@@ -84,7 +81,6 @@ func (r *responseReader) repair(up net.Conn, cause error) (next net.Conn, goesOn
 			return up, true
 		case r.s.pipe.LeaderMoved():
 			r.s.client.Log().Info("another broker may lead a partition now; the client has to send again", zap.Error(err))
-			r.failAll(wire.NotLeaderOrFollower)
 			return nil, false
 		}
 		r.s.client.Log().Debug("sending again failed", zap.Int("attempt", r.repairAttempts), zap.Error(err))
@@ -98,7 +94,7 @@ func (r *responseReader) repair(up net.Conn, cause error) (next net.Conn, goesOn
 func (u *uplink) mayResend() (deadline time.Time, ok bool) {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
-	if u.s.client.SASLPassthrough.Load() || u.s.cfg.Cluster.Guarded() || u.isAbandoned() || !u.s.awaitsProduce() && !u.writesForAcks0 {
+	if u.s.client.SASLPassthrough.Load() || u.s.cfg.Cluster.Guarded() || u.isAbandoned() || !u.s.awaitsProduce() {
 		return time.Time{}, false
 	}
 	oldest := int64(0)
@@ -121,19 +117,8 @@ func (u *uplink) mayResend() (deadline time.Time, ok bool) {
 }
 
 // isAbandoned reports whether the client has closed its connection. It then retries itself, or has given up,
-// and an old value must not be stored after a newer one. A client with acks=0 is the exception: it expects
-// that all it has sent is stored. The session's mu is held.
-func (u *uplink) isAbandoned() bool {
-	if !u.s.inputDone && !u.s.client.Disconnected.Load() {
-		return false
-	}
-	for i := range u.s.pending.size {
-		if p := u.s.pending.at(i); p.handling == handleProduce && !p.IsAnswered {
-			return true
-		}
-	}
-	return !u.writesForAcks0
-}
+// and an old value must not be stored after a newer one. The session's mu is held.
+func (u *uplink) isAbandoned() bool { return u.s.inputDone || u.s.client.Disconnected.Load() }
 
 // pause waits before an attempt to connect. There is no wait before the first one. After that
 // the time doubles, up to a second. It is partly random, so that many sidecars don't come back
@@ -188,25 +173,4 @@ func (u *uplink) sendAgain(up net.Conn, ends time.Time) bool {
 		}
 	}()
 	return true
-}
-
-// failAll answers the Produce requests at the head of the queue with a retriable error. It stops at the
-// first request for which the pipeline does not allow that.
-func (r *responseReader) failAll(code int16) {
-	for {
-		r.s.out.emitReady()
-		r.s.mu.Lock()
-		if r.s.pending.size == 0 || r.s.pending.at(0).handling != handleProduce {
-			r.s.mu.Unlock()
-			break
-		}
-		p := r.s.pending.at(0)
-		r.s.mu.Unlock()
-		response := r.s.pipe.GiveUp(&p.Request, code)
-		if response == nil {
-			break
-		}
-		r.s.out.emit(p, response)
-	}
-	r.s.out.flushAll()
 }

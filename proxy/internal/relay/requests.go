@@ -11,17 +11,15 @@ import (
 	"github.com/oncegate/oncegate/internal/frame"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/login"
-	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 )
 
 // requestReader is the half of a session that reads the client's requests. Only its own goroutine, the
 // request goroutine, uses its fields.
 type requestReader struct {
-	s      *Session
-	in     *frame.Reader
-	login  login.Login
-	stop   stopping
-	writer coalesce.Writer
+	s     *Session
+	in    *frame.Reader
+	login login.Login
+	stop  stopping
 
 	registered  bool // Pipeline.Register was called for the client's current user and client id
 	isQueueLong bool // see maxPendingWrites
@@ -37,9 +35,6 @@ func (r *requestReader) read() error {
 		r.notePosition()
 		if err := r.awaitQueueSpace(); err != nil {
 			return err
-		}
-		if r.stop.whenCaughtUp && !r.in.HasMore() {
-			r.in.Stop()
 		}
 		size, err := r.in.Head()
 		if err != nil {
@@ -114,7 +109,6 @@ func (r *requestReader) awaitQueueSpace() error {
 		full := r.s.pending.size >= maxPendingWrites || r.isQueueLong && r.s.pipe.Writers().IsIdle()
 		r.s.reads++
 		r.s.serving = false
-		r.s.up.writesForAcks0 = r.s.up.writesForAcks0 && r.in.HasMore()
 		r.s.mu.Unlock()
 		if !full {
 			return nil
@@ -129,7 +123,7 @@ var errGaveUp = errors.New("waited too long")
 
 // await waits until the session is woken, changed is closed, or giveUp fires.
 func (r *requestReader) await(changed <-chan struct{}, giveUp <-chan time.Time) error {
-	r.flushBeforeWait()
+	r.flush()
 	select {
 	case <-r.s.wake:
 		return nil
@@ -247,7 +241,7 @@ func (r *requestReader) forward(p *pending, request []byte) {
 	defer r.s.mu.Unlock()
 	u := &r.s.up
 	if p == nil {
-		u.lastIsAcks0, u.passesAcks0, u.renewal.usesAcks0, u.writesForAcks0 = true, true, true, false
+		u.lastIsAcks0, u.passesAcks0, u.renewal.usesAcks0 = true, true, true
 		u.unsent = frame.Append(u.unsent, request)
 		return
 	}
@@ -262,18 +256,13 @@ func (r *requestReader) forward(p *pending, request []byte) {
 // flush writes what was buffered, in both directions. It runs before the request goroutine
 // blocks.
 func (r *requestReader) flush() {
+	r.s.pipe.Writers().Flush()
 	r.s.up.flush()
 	if r.localReady {
 		r.localReady = false
 		r.s.out.emitReady()
 		r.s.out.flush()
 	}
-}
-
-// flushBeforeWait sets Client.Blocked and flushes. It runs before a wait for something other than the client.
-func (r *requestReader) flushBeforeWait() {
-	r.s.client.Blocked = true
-	r.flush()
 }
 
 // respond queues a local response.
@@ -307,7 +296,7 @@ func (r *requestReader) roundTrip(req kmsg.Request) (await func() ([]byte, error
 	p.keep(request, nil, 0)
 	r.forward(p, request)
 	return func() ([]byte, error) {
-		r.flushBeforeWait()
+		r.flush()
 		select {
 		case a := <-response:
 			return a, nil

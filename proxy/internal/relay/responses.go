@@ -36,7 +36,6 @@ func (r *responseReader) read() {
 		f := frame.New(up, math.MaxInt32, 0, r.flushHeld)
 		f.Short = r.tokenAwaited
 		err := r.readFrom(f)
-		r.s.out.flushAll()
 		r.flushHeld()
 		f.Drop()
 		if err == errPartialResponse || err == step.ErrClientMustResend {
@@ -196,7 +195,7 @@ func (r *responseReader) bufferedResponse(f *frame.Reader, p *pending, size int)
 
 // streamResponse forwards a large response without holding it in memory.
 func (r *responseReader) streamResponse(f *frame.Reader, p *pending, size int) error {
-	r.s.out.flushAll()
+	r.s.out.flush()
 	// While this waits for a slow client, nobody notices if the broker closes the connection.
 	r.s.client.Endpoint.Disconnected()
 	defer r.s.client.Endpoint.Connected()

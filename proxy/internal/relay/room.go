@@ -50,7 +50,6 @@ func (r *responseReader) noteRoom(taken int64) {
 func (r *responseReader) flushHeld() {
 	r.s.out.flush()
 	if r.held > 0 {
-		r.s.out.flushAll()
 		r.s.cfg.Room.Release(r.held, nil)
 		r.held = 0
 		r.s.heldSince.Store(0)

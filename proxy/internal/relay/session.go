@@ -15,7 +15,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/intake"
 	"github.com/oncegate/oncegate/proxy/internal/login"
 	"github.com/oncegate/oncegate/proxy/internal/produce"
-	"github.com/oncegate/oncegate/proxy/internal/produce/coalesce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/stopwatch"
 )
@@ -82,7 +81,6 @@ func New(ctx context.Context, cfg *Config, from Accepted) *Session {
 	r.s, r.in = s, frame.New(s.socket, cfg.MaxFrame, cfg.FrameTimeout, r.flush)
 	r.in.AfterStop, r.in.Short = r.afterStop, r.isTokenDue
 	s.memory = intake.Reader{Ctx: ctx, Frames: r.in, Budget: cfg.Budget, Share: from.Share, Flush: r.flush, Waits: &cfg.Stats.BudgetWaits}
-	r.writer = coalesce.Writer{Route: r.routeReserved, EndPacing: s.out.endPacing, In: r.in, Memory: &s.memory, Pipe: &s.pipe, Client: &s.client}
 	r.login.Init(ctx, cfg.Login, conn{s}, from.Host)
 	return s
 }
@@ -116,9 +114,6 @@ func (s *Session) Run() {
 	err := s.reader.read()
 	if s.halfClosing.Load() {
 		err = frame.ErrStopped
-		if s.up.writesForAcks0 { // only this goroutine changes it
-			s.client.Log().Warn("the broker's connection has ended; the messages of a client with acks=0 that were not written yet are lost")
-		}
 	}
 	s.logEnd(err)
 	if isDisconnect(err) {
@@ -141,7 +136,7 @@ func (s *Session) Run() {
 		}
 		<-done
 		<-s.client.Ctx.Done() // a detached session has no response goroutine
-		s.out.flushAll()
+		s.out.flush()
 		s.linger()
 	}
 	s.tearDown()

@@ -217,7 +217,7 @@ func TestUselessProducerIDsAreForgotten(t *testing.T) {
 				Eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 				change(t, r)
 			}
-			if n := len(r.Producers.Sizes()); n > 1 {
+			if n := r.FreeProducers(); n > 1 {
 				t.Errorf("%d producer ids are kept, of which one can be used", n)
 			}
 		})

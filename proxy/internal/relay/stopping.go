@@ -24,10 +24,9 @@ const (
 
 // stopping is the state of the request goroutine after its reader was stopped.
 type stopping struct {
-	whenCaughtUp bool // stop the reader as soon as no request waits
-	noticed      bool // afterStop has been called
-	arrived      int  // bytes that were unread then
-	halfClosed   bool // tellToStop has half-closed the connection
+	noticed    bool // afterStop has been called
+	arrived    int  // bytes that were unread then
+	halfClosed bool // tellToStop has half-closed the connection
 }
 
 // drain is a shutdown that has a deadline. Its times are those of Clock.Now.

@@ -42,10 +42,7 @@ type uplink struct {
 	unsent      [][]byte         // requests that are buffered but not written yet
 	held        []*frame.Chunk   // the memory of the writer's requests among them
 	lastIsAcks0 bool             // the last forwarded request gets no response (acks=0)
-	// writesForAcks0 is set while Oncegate checks and writes the batches of a client with acks=0. It then
-	// waits and retries, which that client would not do. It stays set while more requests wait.
-	writesForAcks0 bool
-	renewal        renewal
+	renewal     renewal
 }
 
 // chanMutex may be held while waiting for the network or a timer. It is a channel, so that the clock
@@ -161,7 +158,7 @@ func (u *uplink) connectOnce() error {
 		u.s.client.Log().Log(level, "can't connect to the broker; closed the client's connection", zap.Error(err))
 	}
 	if u.done != nil { // the client first gets the responses that it is owed
-		u.s.out.flushAll()
+		u.s.out.flush()
 		u.s.giveUp()
 		return err
 	}

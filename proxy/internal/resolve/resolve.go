@@ -14,25 +14,28 @@ import (
 	"github.com/oncegate/oncegate/internal/resolver"
 )
 
+// Log is the log of the slot's partition. kafkalog.PartitionLog explains the methods.
+type Log interface {
+	Find(ctx context.Context, s kafkalog.Search) (kafkalog.Found, error)
+	End(ctx context.Context) (int64, error)
+}
+
 // Job is a resolver's task, together with what its steps need.
 type Job struct {
 	resolver.Task
-	Log    kafkalog.PartitionLog
+	Log    Log
 	Search kafkalog.Search // names the slot; the resolver sets From and Reach
-	Batch  []byte          // the batch to write; it has the slot's stamp
-	Until  time.Time       // no write is repeated after this time; if it is zero, only the context limits them
 
-	AddWriter func(context.Context) (open bool, err error)                   // required if Task.MustAddWriter is set
-	MayRead   func(ctx context.Context, offset int64) (bool, error)          // required if Task.UsesClientLogin is set
-	Wrote     func(a kafkalog.Appended, m produceerr.Meaning, failure error) // called after each write; may be nil
+	Write     func() (produceerr.Response, error)                   // writes the batch into the slot; required if the goal is to write
+	AddWriter func(context.Context) (open bool, err error)          // required if Task.MustAddWriter is set
+	MayRead   func(ctx context.Context, offset int64) (bool, error) // required if Task.UsesClientLogin is set
 }
 
 // Result is the result of a job.
 type Result struct {
 	resolver.Result
-	Held     []byte            // the slot's batch, if the outcome is Holds
-	Appended kafkalog.Appended // the last write
-	Err      error             // the error of the last step
+	Held []byte // the slot's batch, if the outcome is Holds
+	Err  error  // the error of the last step
 }
 
 // Run carries out a job's steps until the resolver has a result.
@@ -41,7 +44,7 @@ func Run(ctx context.Context, job Job) (res Result) {
 	var pauses backoff.Pauses
 	for step := r.Next(); step.Kind != resolver.Done; step = r.Next() {
 		if step.Pause {
-			inTime := pauses.Wait(ctx, job.Until)
+			inTime := pauses.Wait(ctx, time.Time{})
 			if !inTime {
 				r.GiveUp()
 				continue
@@ -49,9 +52,9 @@ func Run(ctx context.Context, job Job) (res Result) {
 		}
 		switch step.Kind {
 		case resolver.Append:
-			res.Appended, res.Err = job.append(ctx, &r)
+			res.Err = job.append(&r)
 		case resolver.Find:
-			res.Held, res.Err = job.find(ctx, &r, step, res.Appended.ReadAhead)
+			res.Held, res.Err = job.find(ctx, &r, step)
 		default:
 			res.Err = job.ask(ctx, &r, step.Kind)
 		}
@@ -60,27 +63,20 @@ func Run(ctx context.Context, job Job) (res Result) {
 	return res
 }
 
-func (job *Job) append(ctx context.Context, r *resolver.Resolver) (kafkalog.Appended, error) {
-	a, err := job.Log.Append(ctx, job.Batch)
-	var m produceerr.Meaning
+func (job *Job) append(r *resolver.Resolver) error {
+	resp, err := job.Write()
 	if err != nil {
 		r.Failed(resolver.Failure)
 	} else {
-		m = r.Answered(produceerr.Response{Code: a.Partition().ErrorCode, Offset: a.Partition().BaseOffset, Resent: a.Resent})
+		r.Answered(resp)
 	}
-	if job.Wrote != nil {
-		job.Wrote(a, m, err)
-	}
-	return a, err
+	return err
 }
 
-func (job *Job) find(ctx context.Context, r *resolver.Resolver, step resolver.Step, readAhead []byte) (_ []byte, err error) {
+func (job *Job) find(ctx context.Context, r *resolver.Resolver, step resolver.Step) ([]byte, error) {
 	search := job.Search
 	search.From, search.Reach = step.From, step.Reach
-	found := search.In(readAhead)
-	if found.Batch == nil {
-		found, err = job.Log.Find(ctx, search)
-	}
+	found, err := job.Log.Find(ctx, search)
 	switch {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed):
 		r.Failed(resolver.Unreadable)

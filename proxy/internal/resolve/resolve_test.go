@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 )
@@ -22,14 +22,9 @@ type fakeLog struct {
 	appends         int
 }
 
-func (l *fakeLog) Append(context.Context, []byte) (kafkalog.Appended, error) {
+func (l *fakeLog) write() (produceerr.Response, error) {
 	l.appends++
-	part := kmsg.ProduceResponseTopicPartition{ErrorCode: l.code, BaseOffset: 7}
-	if l.code != wire.None {
-		part.BaseOffset = -1
-	}
-	topic := kmsg.ProduceResponseTopic{Partitions: []kmsg.ProduceResponseTopicPartition{part}}
-	return kafkalog.Appended{Sent: true, Response: &kmsg.ProduceResponse{Topics: []kmsg.ProduceResponseTopic{topic}}}, nil
+	return produceerr.Response{Code: l.code, Offset: 7}, nil
 }
 
 func (l *fakeLog) Find(_ context.Context, s kafkalog.Search) (kafkalog.Found, error) {
@@ -43,7 +38,7 @@ func (l *fakeLog) End(context.Context) (int64, error) { return 8, l.endErr }
 
 func TestRetryIsWrittenAndReadBack(t *testing.T) {
 	log := new(fakeLog)
-	res := Run(t.Context(), Job{Log: log, Batch: []byte("retry")})
+	res := Run(t.Context(), Job{Log: log, Write: log.write})
 	if res.Outcome != resolver.Holds || res.Offset != 7 || string(res.Held) != "first attempt" || log.appends != 1 {
 		t.Errorf("%+v after %d writes", res, log.appends)
 	}
@@ -79,10 +74,10 @@ func TestFollowerIsOnlyRead(t *testing.T) {
 
 func TestWritesAreRepeatedUntilTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
 		log, until := &fakeLog{code: wire.NotLeaderOrFollower}, time.Now().Add(time.Second)
-		res := Run(ctx, Job{Task: resolver.Task{Repeat: resolver.UntilLeader}, Log: log, Until: until})
+		ctx, cancel := context.WithDeadline(t.Context(), until)
+		defer cancel()
+		res := Run(ctx, Job{Task: resolver.Task{Repeat: resolver.UntilFinal}, Log: log, Write: log.write})
 		if res.Outcome != resolver.Unknown || log.appends < 2 || time.Now().After(until) {
 			t.Errorf("%+v after %d writes, %v before the deadline", res, log.appends, time.Until(until))
 		}

@@ -20,15 +20,7 @@ type Log struct {
 	Hidden  bool // the user is not allowed to read the log
 
 	appends *appends // nil until a broker reports an append time
-	moving  bool
 }
-
-// IsMoving reports whether a former leader has refused a batch for the log, and none was stored since. It is no
-// method, since Log is a released type.
-func IsMoving(l *Log) bool { return l.moving }
-
-// SetMoving sets the result of IsMoving.
-func SetMoving(l *Log, moving bool) { l.moving = moving }
 
 // appends holds the append times of the last batches. Older times have to be read from the log.
 type appends struct {

@@ -55,7 +55,7 @@ func (s *Set) isTooLate(w *Writer, now int64) bool {
 	if !s.cfg.Draining.Load() || s.gone || w.unheard > 0 {
 		return false
 	}
-	wait := int64(w.core.InFlight()+1) * max(w.core.RoundTrip(), w.core.Silence(now))
+	wait := int64(w.core.InFlight()+1) * max(w.core.RoundTrip(), w.silence(now))
 	if !s.conn.HasNoTimeFor(time.Duration(wait)) {
 		return false
 	}
@@ -126,6 +126,12 @@ func (s *Set) AwaitAll() error {
 // IsIdle reports whether all parts are done. The lock is held.
 func (s *Set) IsIdle() bool { return len(s.busy) == 0 && len(s.done) == 0 && !s.delivering }
 
+// IsBusy reports whether a partition has parts that are not done. Only the goroutine that reads the requests may call it.
+func (s *Set) IsBusy(at topics.Partition) bool {
+	b := s.BacklogIn(at)
+	return b.Added > b.Answered
+}
+
 // HasPart reports whether a part of a writer matches, and is not done. w may be nil. matches is called under the lock.
 func (s *Set) HasPart(w *Writer, matches func(*Part) bool) bool {
 	if w == nil {
@@ -173,7 +179,7 @@ func (s *Set) ClientGone() (busy []*Writer) {
 	for _, w := range slices.Clone(s.busy) {
 		s.allowRetries(w)
 		hasUnheard = hasUnheard || w.unheard > 0
-		hasGivenUp = hasGivenUp || w.core.Silence(now) >= int64(silentAfter) && !w.core.Parts()[0].Of.AcksRaised
+		hasGivenUp = hasGivenUp || w.silence(now) >= int64(silentAfter) && !w.core.Parts()[0].Of.AcksRaised
 		if w.troubleSince != 0 && w.unheard == 0 && w.core.InFlight() == 0 {
 			s.fail(w, lost)
 		}
@@ -199,12 +205,17 @@ func (s *Set) Settle() {
 	}
 }
 
+// isStuck reports whether a writer's leader is overdue, or not reached yet.
+func (w *Writer) isStuck(now int64) bool {
+	isAsking := w.job != nil && w.job.askedAt != 0
+	return w.core.IsOverdue(now) || isAsking && w.silence(now) >= int64(silentAfter) || w.troubleSince != 0 || w.isConnecting()
+}
+
 // Hurry is called while another connection of the client waits for a partition. If this connection is closed, and its
-// leader is overdue or not reached yet,
-// its parts fail. Any goroutine may call it.
+// writer is stuck, its parts fail. Any goroutine may call it.
 func (s *Set) Hurry(at topics.Partition) {
 	s.change(func() {
-		if w := s.writers[at]; w != nil && s.gone && w.unheard == 0 && (w.core.IsOverdue(s.cfg.Clock.Now()) || w.troubleSince != 0 || w.isConnecting()) {
+		if w := s.writers[at]; w != nil && s.gone && w.unheard == 0 && w.isStuck(s.cfg.Clock.Now()) {
 			s.abandon()
 		}
 	})
@@ -283,8 +294,12 @@ func (s *Set) Look(f func(roster.Line, roster.Entry)) {
 	defer s.conn.Unlock()
 	for at, w := range s.writers {
 		e := roster.Entry{Stored: min(w.stored, dedup.MaxInFlight), InFlight: w.core.InFlight(), Used: s.cfg.Clock.At(w.used)}
+		how := roster.ByStamp
+		if w.hasRule {
+			how = roster.ByKey
+		}
 		if e.Stored+e.InFlight > 0 {
-			f(roster.Line{Owner: s.client.Owner(), Topic: at.Topic, Partition: at.Index, How: roster.ByStamp}, e)
+			f(roster.Line{Owner: s.client.Owner(), Topic: at.Topic, Partition: at.Index, How: how}, e)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -32,6 +33,7 @@ type link struct {
 	flights  []*flight        // without a response, oldest first
 	next     *flight          // the Produce request that is being built
 	inNext   map[address]bool // its partitions; see admits
+	jobs     []*Job           // those of its next round
 	response wire.ProduceResponse
 
 	// The other fields are for a set's own connections.
@@ -39,6 +41,7 @@ type link struct {
 	unsent     unsent
 	wake       chan struct{}
 	cancel     context.CancelFunc
+	versions   atomic.Pointer[[]kmsg.ApiVersionsResponseApiKey]
 	maxVersion int16 // of Produce
 	// confirmed has the handles of the topics that the broker was asked about. The value is true once it has them.
 	confirmed map[uint32]bool
@@ -84,12 +87,24 @@ func (s *Set) connect(node int32, addr string) *link {
 
 func (l *link) noteVersions(resp kmsg.Response) {
 	if versions, ok := resp.(*kmsg.ApiVersionsResponse); ok {
+		l.versions.Store(&versions.ApiKeys)
 		for _, k := range versions.ApiKeys {
 			if k.ApiKey == int16(kmsg.Produce) {
 				l.maxVersion = k.MaxVersion
 			}
 		}
 	}
+}
+
+// offered returns the requests that the broker knows, or nil if it has not said. Any goroutine may call it.
+func (l *link) offered() []kmsg.ApiVersionsResponseApiKey {
+	if own := l.versions.Load(); own != nil {
+		return *own
+	}
+	if known := l.set.client.Endpoint.Versions.Load(); known != nil && l.isHome {
+		return known.All
+	}
+	return nil
 }
 
 // newestProduce returns the broker's newest version of Produce, or 0 if that is not known.
@@ -193,7 +208,7 @@ func (l *link) end() {
 		for i := range f.batches {
 			if out := &f.batches[i]; !out.answered {
 				s.respond(out, lost, true, now)
-				wasRetried = wasRetried || out.writer.busyAt >= 0
+				wasRetried = wasRetried || out.writer.busyAt >= 0 && out.writer.core.Retries
 			}
 		}
 		if f.reply != nil {

@@ -2,13 +2,18 @@ package writer
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/kafkaerr"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
@@ -42,6 +47,8 @@ type producer struct {
 	newest int16
 
 	left map[topics.Partition]core.Sequence // by the writers of earlier connections
+
+	slots map[slotsOf]nextSlot // see slots.go
 
 	storedIn map[uint32]bool // the handles of the topics that have its batches
 	checked  uint64          // topics.Table.Version when all of them were last seen in use
@@ -125,23 +132,28 @@ func (s *Set) NeedsProducer(w *Writer) bool {
 // EnsureProducer gives the set a valid producer id. It calls lease if none is free. confirmed has the handles of the
 // topics that the client's broker has. Only the goroutine that reads the requests may call it.
 func (s *Set) EnsureProducer(confirmed map[uint32]struct{}, lease func() (Lease, error)) error {
-	isOwnLogin := s.client.SASLPassthrough.Load()
-	p := s.cfg.pool.take(s.isValid, func(p *producer) bool {
-		// Brokers may let one user write with producer ids, but not another.
-		_, isKnown := confirmed[p.KnownTopic]
-		return isOwnLogin && isKnown && p.user == s.client.User || !isOwnLogin && p.KnownTopic == 0
-	})
-	if p == nil {
-		var err error
-		p, err = s.newProducer(lease)
-		if err != nil {
-			return err
-		}
+	p, err := s.takeProducer(&s.cfg.pool, confirmed, lease)
+	if err != nil {
+		return err
 	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	s.replaceProducer(p)
 	return nil
+}
+
+// takeProducer returns a producer from a pool, or else a new one.
+func (s *Set) takeProducer(from *pool, confirmed map[uint32]struct{}, lease func() (Lease, error)) (*producer, error) {
+	isOwnLogin := s.client.SASLPassthrough.Load()
+	p := from.take(s.isValid, func(p *producer) bool {
+		// Brokers may let one user write with producer ids, but not another.
+		_, isKnown := confirmed[p.KnownTopic]
+		return isOwnLogin && isKnown && p.user == s.client.User || !isOwnLogin && p.KnownTopic == 0
+	})
+	if p != nil {
+		return p, nil
+	}
+	return s.newProducer(lease)
 }
 
 func (s *Set) newProducer(lease func() (Lease, error)) (*producer, error) {
@@ -152,7 +164,7 @@ func (s *Set) newProducer(lease func() (Lease, error)) (*producer, error) {
 	}
 	return &producer{
 		Lease: l, topics: s.client.Topics, connGeneration: generation, user: s.client.User, shared: l.Epoch, newest: l.Epoch,
-		storedIn: make(map[uint32]bool),
+		storedIn: make(map[uint32]bool), slots: make(map[slotsOf]nextSlot),
 	}, nil
 }
 
@@ -173,7 +185,7 @@ func (s *Set) replaceProducer(p *producer) {
 // begin gives a writer a new epoch. It returns false if the writer has to wait for a producer id.
 func (s *Set) begin(w *Writer, need core.Need) bool {
 	p := s.producer
-	if p != nil && (p.isWorn(1) || need == core.ProducerID && p == w.producer) {
+	if p != nil && (p.isWorn(1) || need == core.ProducerID && p == w.producer || w.hasRule && w.producer == nil && !s.isValid(p)) {
 		s.producer, p = nil, nil
 	}
 	if p == nil {
@@ -185,12 +197,8 @@ func (s *Set) begin(w *Writer, need core.Need) bool {
 	return true
 }
 
-// leaseInBackground replaces a producer id that the brokers have refused.
+// leaseInBackground gets the set a producer id, if the brokers have refused its last one, or it has none.
 func (s *Set) leaseInBackground(w *Writer) {
-	if s.client.SASLPassthrough.Load() { // the client's retry gets one
-		s.fail(w, step.Failure(wire.NotEnoughReplicas))
-		return
-	}
 	if w.troubleSince == 0 {
 		w.troubleSince = s.cfg.Clock.Now()
 	}
@@ -198,8 +206,9 @@ func (s *Set) leaseInBackground(w *Writer) {
 		return
 	}
 	s.leasing = true
+	topic := w.Topic
 	s.background(func() {
-		p, err := s.newProducer(s.lease)
+		p, err := s.newProducer(func() (Lease, error) { return s.lease(topic) })
 		s.change(func() {
 			s.leasing = false
 			if err == nil {
@@ -216,19 +225,48 @@ func (s *Set) leaseInBackground(w *Writer) {
 	})
 }
 
-// lease asks for a producer id until it gets one, or the brokers refuse.
-func (s *Set) lease() (l Lease, err error) {
+// lease asks for a producer id until it gets one, or the brokers refuse. topic is the handle of one that exists.
+func (s *Set) lease(topic uint32) (l Lease, err error) {
 	var pauses backoff.Pauses
+	deadline := time.Now().Add(s.cfg.GiveUp)
 	for {
-		l.ID, l.Epoch, err = s.cfg.Cluster.LeaseProducerID(s.client.Topics.ClusterID())
-		if err == nil || errors.Is(err, upstream.ErrNoProducerIDs) || errors.Is(err, upstream.ErrOtherCluster) {
+		if s.client.SASLPassthrough.Load() {
+			l.KnownTopic = topic
+			l.ID, l.Epoch, err = s.leaseWithLogin()
+		} else {
+			l.ID, l.Epoch, err = s.cfg.Cluster.LeaseProducerID(s.client.Topics.ClusterID())
+		}
+		if err == nil || errors.Is(err, upstream.ErrNoProducerIDs) || errors.Is(err, upstream.ErrOtherCluster) || errors.Is(err, errLinkEnded) {
 			return l, err
 		}
 		s.client.Log().Debug("no producer id yet", zap.Error(err))
-		if !pauses.Wait(s.ctx, s.cfg.Clock.After(s.cfg.Clock.Now(), s.cfg.GiveUp)) {
+		if !pauses.Wait(s.ctx, deadline) {
 			return l, err
 		}
 	}
+}
+
+// leaseWithLogin asks for a producer id over the connection of a client that logs in itself.
+func (s *Set) leaseWithLogin() (id int64, epoch int16, err error) {
+	if s.cfg.Dialer.Emulates() {
+		return s.cfg.Cluster.LeaseProducerID("")
+	}
+	s.conn.Lock()
+	home := s.home
+	s.conn.Unlock()
+	if home == nil {
+		return 0, 0, errLinkEnded
+	}
+	resp, err := home.roundTrip(s.ctx, kmsg.NewPtrInitProducerIDRequest())
+	if err != nil {
+		return 0, 0, err
+	}
+	r := resp.(*kmsg.InitProducerIDResponse)
+	err = kafkaerr.FromCode(r.ErrorCode)
+	if err != nil && !kafkaerr.IsRetriable(r.ErrorCode) {
+		err = fmt.Errorf("%w: %w", upstream.ErrNoProducerIDs, err)
+	}
+	return r.ProducerID, r.ProducerEpoch, err
 }
 
 // maxLeft limits the partitions whose sequence numbers a producer keeps.
@@ -239,6 +277,7 @@ const maxLeft = 10_000
 func (s *Set) releaseProducer() {
 	s.conn.Lock()
 	defer s.conn.Unlock()
+	s.releaseSlots()
 	p := s.producer
 	s.producer = nil
 	if p == nil || s.leftDoubts {

@@ -65,7 +65,7 @@ func (s *Set) build(l *link, out outgoing) {
 	if f := l.next; f != nil {
 		first := &f.batches[0]
 		isAlike := first.writer.Version == out.writer.Version && first.acks() == out.acks()
-		isFull := f.bytes >= maxRequestBytes && first.first.Request != out.first.Request
+		isFull := f.bytes >= maxRequestBytes && (first.first.Request == nil || first.first.Request != out.first.Request)
 		if !isAlike || isFull || !l.admits(out.writer) {
 			s.postBuilt(l)
 		}
@@ -108,7 +108,7 @@ func (l *link) admits(w *Writer) bool {
 }
 
 func (out *outgoing) acks() int16 {
-	if out.writer.lowersAcks {
+	if out.writer.lowersAcks && out.first.Origin != core.Claimed {
 		return 1
 	}
 	return out.first.Acks
@@ -155,7 +155,7 @@ func (f *flight) isClientsRequest() bool {
 // Versions of Produce.
 const (
 	withLeaderHints = 10 // KIP-951; from version 8 on, a response also names the invalid records
-	namesByID       = 13
+	namesByID       = wire.ProduceByID
 )
 
 // ownRequest returns a Produce request with the batches of a flight. It lies in the flight's chunk.

@@ -114,10 +114,15 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 			r.Invalid = append(r.Invalid, e.RelativeOffset)
 		}
 	}
-	if a.ErrorCode == wire.NotEnoughReplicas || a.ErrorCode == wire.NotEnoughReplicasAfterAppend {
-		// If nobody can be told, the batch goes again. With acks=0, Kafka alone would store it, so it then gets acks=1.
+	lacksReplicas := a.ErrorCode == wire.NotEnoughReplicas || a.ErrorCode == wire.NotEnoughReplicasAfterAppend
+	w.lacksReplicas = lacksReplicas || w.lowersAcks && !w.isBare()
+	cause := produceerr.OfCode(a.ErrorCode).Cause
+	refusesStamps := cause == produceerr.UserStamps || cause == produceerr.TopicStamps
+	if w.job == nil && (lacksReplicas || refusesStamps && !w.isBare()) {
+		// With acks=0, Kafka alone would store the batch, and nobody can be told. So it goes again, with acks=1 or without a stamp.
 		w.lowersAcks = w.unheard > 0 && w.unheard == len(w.core.Parts())
-		if w.lowersAcks || s.owner == nil {
+		w.dropsStamps = w.lowersAcks && refusesStamps
+		if w.lowersAcks || s.owner == nil && lacksReplicas {
 			r.Code = wire.RequestTimedOut
 		}
 	}
@@ -126,7 +131,7 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 			p.Of.Lost = true
 		}
 	}
-	if cause := produceerr.OfCode(a.ErrorCode).Cause; cause == produceerr.NoTopic && w.TopicID == [16]byte{} {
+	if cause == produceerr.NoTopic && w.TopicID == [16]byte{} {
 		w.core.Retries = false // without a topic id, a new topic would look like the old one
 	}
 	mustSeek := w.core.Respond(out.ticket, r, now)
@@ -139,8 +144,15 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 	s.markReady(w)
 }
 
-// fail gives all parts of a writer an error.
+// isBare reports whether the writer's batches go without their stamps.
+func (w *Writer) isBare() bool { return w.lowersAcks && w.dropsStamps }
+
+// fail gives all parts of a writer an error. If it has a job, they get it when that ends.
 func (s *Set) fail(w *Writer, a wire.PartitionResponse) {
+	if w.job != nil {
+		w.job.abort(a)
+		w.route.noteProgress() // it seeks no leader meanwhile
+	}
 	w.core.Fail(response{Code: a.ErrorCode, Offset: a.BaseOffset, Rest: a})
 	s.collect(w)
 }
@@ -155,18 +167,25 @@ func (s *Set) collect(w *Writer) {
 			s.unstamp(p)
 			continue
 		}
-		p.Outcome, p.Response, p.Resent, p.Together = a.Outcome, responseFor(a), a.Resent, a.Together
+		if !a.Filtered {
+			p.Outcome, p.Response, p.Resent, p.Together = a.Outcome, responseFor(a), a.Resent, a.Together
+			p.WrittenAt = p.Response.BaseOffset
+		}
 		s.setWaiting(p, false)
 		if p.isUnheard() {
 			w.unheard--
 		}
-		if a.Outcome == core.Stored {
+		if a.Outcome == core.Stored && !a.Filtered {
 			s.noteStored(w, p)
 		} else if !a.Together {
 			w.route.noteProgress()
 		}
 		s.leftDoubts = s.leftDoubts || a.Outcome == core.InDoubt && p.Origin == core.Fresh
-		s.done = append(s.done, p)
+		if p.Origin == core.Claimed {
+			w.job.result <- p.Result
+		} else {
+			s.done = append(s.done, p)
+		}
 	}
 	if n := len(answers); n > 0 && answers[n-1].Together {
 		s.noteFailure(w, answers[n-1].Response.Rest)

@@ -353,7 +353,7 @@ func (s *Set) follow(w *Writer, p *kmsg.MetadataResponseTopicPartition, meta *km
 		w.leaderEpoch = p.LeaderEpoch
 	}
 	isReplaced := func(l *link) bool { return l != nil && l.node >= 0 && l.node != w.leader }
-	if isReplaced(w.sentOn) && w.core.Silence(s.cfg.Clock.Now()) >= int64(silentAfter) {
+	if isReplaced(w.sentOn) && w.silence(s.cfg.Clock.Now()) >= int64(silentAfter) {
 		w.sentOn.cut()
 		w.attempts = 1 // so that it does not go back there
 	}
@@ -401,7 +401,7 @@ func (s *Set) watchWriters(now int64) {
 		if isConnecting && w.troubleSince == 0 {
 			w.troubleSince = now
 		}
-		if w.core.Retries && (isConnecting || w.core.Silence(now) >= int64(silentAfter)) {
+		if w.core.Retries && (isConnecting || w.silence(now) >= int64(silentAfter)) {
 			s.awaitMetadata(w)
 		}
 	}

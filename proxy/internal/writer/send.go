@@ -68,8 +68,10 @@ func (s *Set) Send() {
 		}
 		s.ready = more
 		s.postBuilt(s.home)
+		s.startRound(s.home)
 		for _, l := range s.links {
 			s.postBuilt(l)
+			s.startRound(l)
 		}
 	}
 }
@@ -79,11 +81,23 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	if w.busyAt < 0 || len(w.holds) > 0 || s.closed || s.isAbandoned {
 		return false
 	}
+	if w.job != nil && w.job.failure != nil {
+		return false
+	}
 	l := s.linkFor(w)
 	if l == nil {
 		return false
 	}
+	if j := w.job; j != nil {
+		j.giveLink(l, now)
+		if j.awaitsRound() {
+			return false
+		}
+	}
 	switch need := w.core.Need(); need {
+	case core.Filter:
+		s.prepareJob(w, l, now)
+		return false
 	case core.Search:
 		s.search(w, l)
 		return false
@@ -97,7 +111,7 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 		s.wakeAt(plan.NotBefore, now)
 		return false
 	}
-	if !plan.Again && s.isTooLate(w, now) {
+	if !plan.Again && w.job == nil && s.isTooLate(w, now) {
 		return false
 	}
 	out := outgoing{writer: w, first: plan.Parts[0].Of, records: plan.Parts[0].Of.Batch, again: plan.Again}
@@ -115,10 +129,14 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	}
 	out.ticket = w.core.Send(plan, now)
 	if !plan.Again {
-		s.watchLag(w, plan.Parts[0].Of, now)
 		s.stamp(w, plan.Parts)
 	}
-	if out.joined != nil {
+	if !plan.Again && w.job == nil {
+		s.watchLag(w, plan.Parts[0].Of, now)
+	}
+	if w.isBare() && w.job == nil {
+		writeStamp(out.records, core.Stamp{ProducerID: -1, Epoch: -1, First: -1})
+	} else if out.joined != nil {
 		writeStamp(out.records, out.first.Stamp)
 	}
 	w.sentOn = l

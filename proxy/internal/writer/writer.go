@@ -1,5 +1,5 @@
 // Package writer makes Oncegate the idempotent producer that its client is not. It is the only way into a partition for
-// a batch that has no producer id and no rule.
+// a batch that has no producer id, or has a rule.
 //
 // Each connection has a Set, with one Writer for each partition. A client's batch is a Part. It takes this way:
 //
@@ -7,6 +7,9 @@
 //  2. When the core allows, it is joined with others that wait, stamped, and sent (send.go). Usually that happens at
 //     once, in the client's own request, over the client's upstream connection.
 //  3. The core judges the response, and the Owner gets the result (respond.go).
+//
+// Under a rule, the parts that wait go to the Owner's filter instead of step 2, as a Job (job.go). The filter says which
+// records go into which slot (slots.go), and the writer sends them. Only one such batch is in flight.
 //
 // After a leader change or a broken connection, the writer finds the leader (route.go), connects to it (link.go), and
 // sends the same stamps again. If the leader no longer remembers a batch, the log is searched (search.go). The
@@ -17,6 +20,7 @@ package writer
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,8 +37,8 @@ type Config struct {
 	*step.Common
 	ConnGeneration *atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
 
-	pool    pool
-	lookups lookups
+	pool, slotPool pool
+	lookups        lookups
 }
 
 // Conn is the client's connection.
@@ -70,6 +74,8 @@ type Owner interface {
 	Unstamped(*Part)
 	// Done is called once for each part, in order, and for one part at a time. The lock is not held.
 	Done(*Part)
+	// Filter decides on the parts of some jobs that have the same leader, and ends the jobs. It has a goroutine of its own.
+	Filter([]*Job)
 }
 
 // Part is a batch of the client. It is valid until Done returns.
@@ -111,11 +117,16 @@ func (p *Part) Header() *wire.BatchHeader { return &p.header }
 type Result struct {
 	Outcome core.Outcome
 	// Response is the broker's, narrowed to the part. The details of an error may have the brokers' own addresses.
-	Response wire.PartitionResponse
-	Resent   bool  // its batch was sent more than once
-	Lost     bool  // a response to it was lost
-	Together bool  // all parts have failed with this error
-	Newest   int64 // the newest timestamp in its batch
+	Response   wire.PartitionResponse
+	Resent     bool  // its batch was sent more than once
+	Lost       bool  // a response to it was lost
+	Together   bool  // all parts have failed with this error
+	IsOwnError bool  // the error is the filter's, and not a broker's
+	Newest     int64 // the newest timestamp in its batch
+
+	// These are for a stored part.
+	Skipped   int32 // how many of its records the filter has skipped
+	WrittenAt int64 // the offset of the first of the others, or −1
 }
 
 // Target is a partition, and how the client writes to it.
@@ -129,19 +140,28 @@ type Target struct {
 // Writer writes one client's batches to one partition.
 type Writer struct {
 	Target
+	// HasTopicID says whether Open was given one. Only the goroutine that reads the requests uses it.
+	HasTopicID bool
+
 	core core.Writer[*Part, wire.PartitionResponse]
 	route
 
-	producer *producer // nil before the first epoch
-	handles  uint64    // topics.Table.Version when the topic's handle was looked up
+	producer     *producer // nil before the first epoch
+	slotProducer *producer // nil before the first slot
+	job          *Job      // nil unless the filter has parts
+	handles      uint64    // topics.Table.Version when the topic's handle was looked up
 
 	added, answered uint64 // parts so far; a part counts as answered once Done has returned
 	unheard         int    // how many parts in the core have a client that uses acks=0
 	lastOffset      int64  // of the last stored part, or −1
 	busyAt          int    // its index in Set.busy, or −1
 	isReady         bool   // it is in Set.ready
+	isGathered      bool   // it is in Set.gathered
 	isSearching     bool
+	hasRule         bool   // it has had a job
+	lacksReplicas   bool   // see Job
 	lowersAcks      bool   // see respond
+	dropsStamps     bool   // likewise; it counts only with lowersAcks
 	holds           []*Set // see Hold
 	lag             lag
 
@@ -172,8 +192,13 @@ type Set struct {
 	home  *link     // the client's upstream connection; nil once it has broken
 	links []*link   // the set's own connections
 
-	producer *producer // for new epochs; nil if a new one is needed
-	leasing  bool
+	producer     *producer // for new epochs; nil if a new one is needed
+	leasing      bool
+	slotProducer *producer  // the newest for slots
+	slotLease    *slotLease // nil unless another one is on its way
+
+	isGathering bool      // see Gather
+	gathered    []*Writer // those that wait for its end
 
 	waitingBytes int
 	isAwaited    bool  // the goroutine that reads the requests waits for a change
@@ -231,14 +256,14 @@ func (s *Set) Open(to Target, handles uint64) *Writer {
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	if w := s.Find(to.Partition); w != nil {
-		w.Name, w.TopicID, w.Version = to.Name, to.TopicID, to.Version
+		w.Name, w.TopicID, w.Version, w.HasTopicID = to.Name, to.TopicID, to.Version, to.TopicID != [16]byte{}
 		return w
 	}
 	if s.writers == nil {
 		s.start()
 	}
 	w := newWriter(s.cfg, to)
-	w.handles = handles
+	w.handles, w.HasTopicID = handles, to.TopicID != [16]byte{}
 	s.producer.handOn(w)
 	s.writers[to.Partition] = w
 	return w
@@ -378,8 +403,8 @@ func (s *Set) Close() {
 	if s.timer != nil {
 		s.timer.Stop()
 	}
-	for len(s.busy) > 0 {
-		s.fail(s.busy[0], lost)
+	for _, w := range slices.Clone(s.busy) {
+		s.fail(w, lost)
 	}
 	if s.home != nil {
 		s.home.end()

@@ -14,7 +14,6 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
@@ -115,7 +114,7 @@ func retryWhileTopicIsUnknown(t *testing.T, unknownTo, by string, login, idempot
 		}
 		req := ProduceRequest(9, -1, b)
 		if by != "name" {
-			req.Version, req.Topics[0].TopicID = producerids.NamesByID, broker.TopicInfo(Topic).TopicID
+			req.Version, req.Topics[0].TopicID = wire.ProduceByID, broker.TopicInfo(Topic).TopicID
 		}
 		return req
 	}

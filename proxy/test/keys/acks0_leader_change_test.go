@@ -16,7 +16,7 @@ import (
 	"github.com/oncegate/oncegate/test/tap"
 )
 
-// A leader moves while a client with acks=0 has a backlog. What the client then writes over another
+// A leader moves while a client with acks=0 has a backlog. It closes that connection. What it then writes over another
 // connection stays behind that. Its other partitions, and other clients, don't wait.
 func TestBacklogWithoutAcksKeepsItsPlaceAtTheNewLeader(t *testing.T) {
 	t.Parallel()
@@ -30,7 +30,11 @@ func TestBacklogWithoutAcksKeepsItsPlaceAtTheNewLeader(t *testing.T) {
 		}
 		return nil, nil, false
 	})
-	r.Dial(t).Burst(Singles(0, -1, "a b")...)
+	older := r.Dial(t)
+	older.Burst(Singles(0, -1, "a b")...)
+	s := r.TheSession(t)
+	older.Conn.Close()
+	Eventually(t, "the end is noticed", s.Client().Disconnected.Load)
 	Eventually(t, "the backlog is on its way to the new leader", held.Load)
 
 	newer, beside, other := r.Dial(t), r.Dial(t), r.Dial(t)
@@ -70,8 +74,7 @@ func TestBatchWithoutAcksFollowsItsLeader(t *testing.T) {
 				r := NewRigThrough(t, broker, addr, keep, func(c *proxy.Config) { c.GiveUp = time.Minute })
 				c := r.Dial(t)
 				c.Burst(Singles(0, -1, words)...)
-				c.MustBeClosed()
-				Eventually(t, "the session is over", func() bool { return r.Stats().Connections.Load() == 0 })
+				c.CaughtUp()
 				Expect(t, "log", r.Values(t), strings.ReplaceAll(words, " ", ""))
 				Expect(t, "records that count as left out", r.Stats().KeysLeftOut.Load(), 0)
 			}

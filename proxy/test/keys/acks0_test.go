@@ -11,7 +11,6 @@ import (
 
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
 )
@@ -157,8 +156,8 @@ func TestKeysAreAwayWithoutAnswers(t *testing.T) {
 	})
 }
 
-// The broker refuses a batch. The client's connection ends, so that it asks for metadata again. What it
-// has sent by then is stored. If only the leader has moved, that batch is stored, too.
+// The broker refuses a batch. The client's connection ends, as with Kafka alone. What it has sent by then is
+// stored. If only the leader has moved, that batch is stored, too, and the connection stays.
 func TestKeyedRefusalWithoutAnAnswer(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[int16]string{wire.MessageTooLarge: "ba", wire.NotLeaderOrFollower: "ab"} {
@@ -178,29 +177,13 @@ func TestKeyedRefusalWithoutAnAnswer(t *testing.T) {
 		<-held
 		tell(c, "b")
 		close(release)
-		c.MustBeClosed()
-		Eventually(t, "the session is over", func() bool { return r.Stats().Connections.Load() == 0 })
+		if code == wire.NotLeaderOrFollower {
+			c.CaughtUp()
+		} else {
+			c.MustBeClosed()
+			r.AwaitSessions(t, 0)
+		}
 		Expect(t, "again, with an answer", r.Insist(t, Lettered(0, "a")).Code, 0)
 		Expect(t, "log", r.Values(t), want)
 	}
-}
-
-// The client can't notice that its messages are stored later and later. So Oncegate says it.
-func TestClientWithoutAnswersThatIsAheadIsNamed(t *testing.T) {
-	t.Parallel()
-	r := NewRig(t, ByHeader)
-	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		r.Broker.KeepControl()
-		if r.Logs.FilterMessageSnippet("sends faster").Len() == 0 {
-			time.Sleep(step.LagNoticeAfter / 20) // the broker is far away
-		}
-		return nil, nil, false
-	})
-	c := r.Dial(t)
-	for i := range 40 { // each is too large to be decided together with another
-		b := Plain(0, "", Recent)
-		b.IDs = fmt.Sprintf("%0*d", 300_000, i)
-		c.Send(ProduceRequest(9, 0, b))
-	}
-	r.SaidOnce(t, "sends faster than its ids can be checked", "linger.ms")
 }

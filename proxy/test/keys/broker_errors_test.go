@@ -105,8 +105,8 @@ func TestRefusedKeysAreForgotten(t *testing.T) {
 func TestPendingKeysAreForgotten(t *testing.T) {
 	t.Parallel()
 	r := NewKeyedRig(t)
-	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
-	Expect(t, "answer", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent)))[0].Code, 7)
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
+	Expect(t, "answer", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent)))[0].Code, InDoubt)
 	c := claimOf(r, t)
 	for i, pending := range []int{2, 0} {
 		r.Keys.Sweep(time.Now().Add(time.Duration(i+1)*2*time.Minute), 0, 0)

@@ -49,7 +49,7 @@ func TestOwnLoginWithoutAnswersAtAFormerLeader(t *testing.T) {
 		c.MustBeClosed()
 		Eventually(t, "the session is over", func() bool { return r.Stats().Connections.Load() == 0 })
 		r.holds(before, "xy", 0)
-		r.SaidOnce(t, "messages with acks=0 can be lost", "acks=all")
+		r.SaidOnce(t, "messages with acks=0 were not stored", "acks=all")
 	}
 }
 
@@ -73,8 +73,8 @@ func TestNoClaimsAfterTheRightIsGone(t *testing.T) {
 	Expect(t, "batches in slots", withRecords.Load(), 1)
 }
 
-// A batch with acks=0 needs two writes, and the second fails once. The next attempt must know that the first has stored
-// the record without an id.
+// A batch with acks=0 needs two writes, and the second fails. Its record is written unchecked, but not the one without an
+// id, which the first has stored.
 func TestSecondAttemptKnowsStoredRecordsWithoutAnID(t *testing.T) {
 	t.Parallel()
 	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
@@ -88,6 +88,6 @@ func TestSecondAttemptKnowsStoredRecordsWithoutAnID(t *testing.T) {
 		c.Send(ProduceRequest(9, 0, Mixed("Xa")))
 		c.CaughtUp()
 		Expect(t, "the second write has failed", writes.Load() >= 2, true)
-		r.holds("Xa", "", 0)
+		r.holds("Xa", "", 1)
 	})
 }

@@ -249,15 +249,14 @@ func TestKnownKeyAfterTheRightIsGone(t *testing.T) {
 	}
 }
 
-// A client that has not logged in claims no keys. With acks=0, nothing else stops it before the broker does.
+// A client that has not logged in claims no keys.  That holds with acks=0, too.
 func TestKeysOfAClientWithoutALogin(t *testing.T) {
 	t.Parallel()
 	r := newLoginsRig(t).anew()
 	Expect(t, "first", r.write("writer", Lettered(0, "a")).Code, 0)
 	c := r.Dial(t)
 	c.Send(ProduceRequest(9, 0, Idempotent{PID: 99}.Batch(0, "b")))
-	Eventually(t, "the batch is left to the broker", func() bool { return r.Stats().Unprotected.Load() == 1 })
-	c.Conn.Close()
+	c.MustBeClosed()
 	Expect(t, "pending keys", r.Keys.Stats().Pending, 0)
 }
 
@@ -385,11 +384,17 @@ func TestBacklogOfAUserWithoutReadIsJoined(t *testing.T) {
 		const letters = "abcdefghijklmnopqrst"
 		for acks, count := range map[int16]int{1: len(letters), 0: 3} {
 			r := start(t)
-			c := r.login("writer")
+			c, produces := r.login("writer"), new(atomic.Int32)
+			r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				if len(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records) > 0 {
+					produces.Add(1)
+				}
+				return nil, nil, false
+			})
 			c.Burst(Singles(acks, -1, strings.Join(strings.Split(letters[:count], ""), " "))...)
 			c.CaughtUp()
 			r.holds(letters[:count], "", 0)
-			Expect(t, "requests upstream", r.Stats().AcksRaised.Load(), 1)
+			Expect(t, "batches upstream", produces.Load(), 1)
 		}
 	})
 }

@@ -215,11 +215,11 @@ func TestDeadLetterOfAMessageInAnOldSlot(t *testing.T) {
 	server := redis.Start(t)
 	for _, store := range []func(*proxy.Config){ByHeader, Sharing(t, server)} {
 		for partition := range int32(2) {
-			lying, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, store, withDeadLetters)
+			lying, l := NewLyingRig(t, WithCode(InDoubt), store, withDeadLetters)
 			r := lettersRig{Rig: lying, t: t}
 			audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
 			l.Once()
-			Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "a", "1")))[0].Code, 7)
+			Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "a", "1")))[0].Code, InDoubt)
 			Expect(t, "second", r.Insist(t, messages(partition, "B", "1")).Code, 0)
 			Expect(t, "topics", []string{r.values(Topic), r.values(deadTopic)}, []string{"a", "B"})
 		}
@@ -248,8 +248,9 @@ func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
 				r.refuses.Store(fails)
 				close(goOn)
 				if fails {
-					c.MustBeClosed()
-					return
+					Expect(t, "without its letter", AnswersOf(c.Receive(late, id))[0].Code, wire.RequestTimedOut)
+					r.refuses.Store(false)
+					id = c.Send(late)
 				}
 				Expect(t, "the owner", AnswersOf(c.Receive(late, id))[0].Code, 0)
 				Expect(t, "topic", r.values(Topic), "B")
@@ -272,14 +273,14 @@ func TestDeadLetterOfAnOvertakenLastTurn(t *testing.T) {
 			}
 			switch requests.Add(1) {
 			case 1:
-				return Refusal(req, wire.RequestTimedOut), nil, true
+				return Refusal(req, InDoubt), nil, true
 			case 3:
 				close(underWay)
 				fake.Hold(r.Broker, goOn)
 			}
 			return nil, nil, false
 		})
-		Expect(t, "the old slot", r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "x", "1")))[0].Code, wire.RequestTimedOut)
+		Expect(t, "the old slot", r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "x", "1")))[0].Code, InDoubt)
 		c, late := r.Dial(t), ProduceRequest(9, 1, messages(0, "xa", "1 2"))
 		id := c.Send(late)
 		<-underWay

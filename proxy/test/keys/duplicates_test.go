@@ -2,6 +2,7 @@ package keys_test
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -60,13 +61,13 @@ func TestKeysOfAFailedBatch(t *testing.T) {
 	} {
 		for _, stored := range []bool{false, true} {
 			t.Run(name+map[bool]string{true: ", stored", false: ", not stored"}[stored], func(t *testing.T) {
-				r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, ByContent)
+				r, l := NewLyingRig(t, WithCode(InDoubt), ByContent)
 				if stored {
 					l.Once()
 				} else {
-					r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
+					r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
 				}
-				Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "abc", Recent))), []Answer{{0, 7, -1}})
+				Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "abc", Recent))), []Answer{{0, InDoubt, -1}})
 				want := map[byte]bool{'a': true, 'b': true, 'c': true}
 				for _, b := range retries {
 					Expect(t, "retry", r.Insist(t, b).Code, 0)
@@ -102,14 +103,14 @@ func TestKeyedBatchesFailInOrder(t *testing.T) {
 		close(refused)
 		return Refusal(req, 19), nil, true
 	})
-	for _, want := range [][]int16{{19, 45, 45}, {0, 0, 0}, {0, 0, 0}} {
+	for _, isStored := range []bool{false, true, true} {
 		var ids []int32
 		for _, req := range all {
 			ids = append(ids, c.Send(req))
 			<-refused // so that the first one goes alone
 		}
 		for i, id := range ids {
-			Expect(t, "answer", AnswersOf(c.Receive(all[i], id))[0].Code, want[i])
+			Expect(t, "a success", AnswersOf(c.Receive(all[i], id))[0].Code == wire.None, isStored)
 		}
 	}
 	Expect(t, "log end", c.End(0), 4)
@@ -183,10 +184,10 @@ func TestPendingKeysOfARecreatedTopic(t *testing.T) {
 		} {
 			t.Run(where+", "+name, func(t *testing.T) {
 				t.Parallel()
-				r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, store)
+				r, l := NewLyingRig(t, WithCode(InDoubt), store)
 				c := r.Dial(t)
 				l.Once()
-				Expect(t, "first", c.Produce(ProduceRequest(9, 1, Lettered(0, "abc"))), []Answer{{0, 7, -1}})
+				Expect(t, "first", c.Produce(ProduceRequest(9, 1, Lettered(0, "abc"))), []Answer{{0, InDoubt, -1}})
 				r.RemakeTopic(t)
 				Expect(t, "retry", c.Produce(ProduceRequest(9, 1, Lettered(retry.partition, retry.letters)))[0].Code, 0)
 				ends := r.Direct(t).Ends(2)
@@ -266,19 +267,22 @@ func TestKeysAreObserved(t *testing.T) {
 }
 
 // A part of a batch is written into its slot, but the log can't be read then. After that the
-// whole batch comes again, and the broker says that the slot is taken. The client tries again,
-// and Oncegate reads what the slot holds.
+// whole batch comes again, and the broker says that the slot is taken. Oncegate reads what the slot holds.
 func TestTakenSlotIsRead(t *testing.T) {
 	t.Parallel()
 	r := NewKeyedRig(t)
-	c := r.Dial(t)
-	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
-	Expect(t, "whole", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent))), []Answer{{0, 7, -1}})
-	stopFailing := r.FailSearches()
+	c, works := r.Dial(t), new(atomic.Bool)
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
+	Expect(t, "whole", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent))), []Answer{{0, InDoubt, -1}})
+	r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
+		a := req.ResponseKind().(*kmsg.FetchResponse)
+		a.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: -1}}}}
+		return a, nil, !works.Load()
+	})
 	Expect(t, "a part", c.Produce(ProduceRequest(9, 1, Plain(0, "b", Recent))), []Answer{{0, 7, -1}})
-	stopFailing()
-	Expect(t, "whole again", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent))), []Answer{{0, 19, -1}})
-	Expect(t, "once more", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent)))[0].Code, 0)
+	works.Store(true)
+	Expect(t, "whole again", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent)))[0].Code, 0)
 	Expect(t, "log end", c.End(0), 2)
 }
 
@@ -296,31 +300,49 @@ func claimOf(r *Rig, t *testing.T) *keys.Claim {
 // first attempt, and would store the batch again. So the log is read first.
 func TestRetryAfterADay(t *testing.T) {
 	t.Parallel()
-	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, ByContent)
+	r, l := NewLyingRig(t, WithCode(InDoubt), ByContent)
 	l.Once()
-	Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent))), []Answer{{0, 7, -1}})
+	Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent))), []Answer{{0, InDoubt, -1}})
 	claimOf(r, t).At -= (24 * time.Hour).Milliseconds()
 	produced := r.CountProduces()
 	Expect(t, "retry", r.Insist(t, Plain(0, "ab", Recent)), Answer{0, 0, 0})
 	Expect(t, "Produce requests", produced(), 0)
 }
 
-// A slot can never be filled, since its leader has lost the batch before it. After many tries,
-// the records get another slot.
-func TestSlotThatCanNotBeFilled(t *testing.T) {
-	t.Parallel()
-	r := NewKeyedRig(t)
-	c := r.Dial(t)
+// refuseFirstProducer answers the batches of the first producer id with an error, and then with 45, as a leader does that
+// has lost the batch before them.
+func refuseFirstProducer(r *Rig, code int16) {
 	lost := int64(-1)
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.KeepControl()
 		h, _ := wire.PeekBatch(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
 		if lost < 0 {
 			lost = h.ProducerID
+			return Refusal(req, code), nil, true
 		}
-		return Refusal(req, 45), nil, h.ProducerID == lost
+		return Refusal(req, wire.OutOfOrderSequenceNumber), nil, h.ProducerID == lost
 	})
-	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent)))[0].Code, 19)
+}
+
+// The broker refuses the stamp of a new slot. Its records get another, and the client sees nothing.
+func TestRefusedSlotIsLeft(t *testing.T) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
+		r := NewRig(t, ByHeader, store)
+		refuseFirstProducer(r, wire.OutOfOrderSequenceNumber)
+		for range 2 {
+			Expect(t, "answer", r.Dial(t).Produce(ProduceRequest(9, 1, Lettered(0, "a"))), []Answer{{0, 0, 0}})
+		}
+		Expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 0)
+	})
+}
+
+// A slot in doubt can never be filled. After many tries, the records get another slot.
+func TestSlotThatCanNotBeFilled(t *testing.T) {
+	t.Parallel()
+	r := NewKeyedRig(t)
+	c := r.Dial(t)
+	refuseFirstProducer(r, InDoubt)
+	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent)))[0].Code, InDoubt)
 	Expect(t, "again", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent)))[0].Code, 7)
 	claimOf(r, t).Searches = receipts.MaxSearches - 1
 	Expect(t, "the last try", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent))), []Answer{{0, 0, 0}})

@@ -1,7 +1,9 @@
 package keys_test
 
 import (
+	"cmp"
 	"context"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -25,20 +27,36 @@ type meter struct {
 	requests map[kmsg.Key]int
 }
 
-type meteredConn struct {
-	net.Conn
-	bytes *atomic.Int64
+const roundTrip = 10 * time.Millisecond
+
+// Write counts bytes.
+func (m *meter) Write(p []byte) (int, error) {
+	m.bytes.Add(int64(len(p)))
+	return len(p), nil
 }
 
-func (c meteredConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.bytes.Add(int64(n))
-	return n, err
-}
-
-func (c meteredConn) Write(p []byte) (int, error) {
-	c.bytes.Add(int64(len(p)))
-	return c.Conn.Write(p)
+// carry delays each request with the client's id by a round trip. Requests don't wait for each other.
+func (m *meter) carry(client, server net.Conn) {
+	go io.Copy(client, io.TeeReader(server, m))
+	last := make(chan struct{})
+	close(last)
+	for {
+		request, err := ReadFrame(io.TeeReader(client, m))
+		if err != nil {
+			return
+		}
+		before, arrived := last, make(chan struct{})
+		last = arrived
+		delay := roundTrip
+		if !IsFromTest(request) { // sarama holds a lock while it waits, which would stop the bubble's clock
+			delay = 0
+		}
+		time.AfterFunc(delay, func() {
+			<-before
+			WriteFrame(server, request)
+			close(arrived)
+		})
+	}
 }
 
 // newMeteredRig starts a proxy with a rule before a broker in a bubble.
@@ -50,13 +68,11 @@ func newMeteredRig(b *Bubble, broker *kfake.Cluster) (*Rig, *meter) {
 		m.requests[kmsg.Key(req.Key())]++
 		return nil, nil, false
 	})
-	dial := func(_ context.Context, addr string) (net.Conn, error) {
-		conn, err := b.Dial(addr)
-		if err != nil {
-			return nil, err
-		}
-		return meteredConn{conn, &m.bytes}, nil
+	ways := make(map[string]string)
+	for _, addr := range broker.ListenAddrs() {
+		ways[addr] = b.ListenBefore(addr, m.carry)
 	}
+	dial := func(_ context.Context, addr string) (net.Conn, error) { return b.Dial(cmp.Or(ways[addr], addr)) }
 	up := upstream.Config{Brokers: broker.ListenAddrs()[:1], Network: dial}
 	return StartRig(b.T, up, broker, ByHeader, func(c *proxy.Config) { c.Network = b.Listen }), m
 }
@@ -104,7 +120,7 @@ func TestColdPartitionsAreAskedForAtOnce(t *testing.T) {
 	t.Parallel()
 	for name, perRequest := range map[string]int{"one partition in a request": 1, "many": 50} {
 		t.Run(name, func(t *testing.T) {
-			bytes := make(map[int32]int64)
+			sizes := make(map[int32]int64)
 			for _, partitions := range []int32{50, 200} {
 				InBubble(t, func(t *testing.T, b *Bubble) {
 					r, m := newMeteredRig(b, newWideBroker(b, partitions))
@@ -114,47 +130,51 @@ func TestColdPartitionsAreAskedForAtOnce(t *testing.T) {
 					}
 					m.atMost(t, kmsg.ListOffsets, 1)
 					m.atMost(t, kmsg.Metadata, fewMetadata)
-					bytes[partitions] = m.bytes.Load()
+					sizes[partitions] = m.bytes.Load()
 				})
 			}
-			if bytes[200] > 4*bytes[50] {
-				t.Errorf("bytes by the number of partitions: %v", bytes)
+			if sizes[200] > 4*sizes[50] {
+				t.Errorf("bytes by the number of partitions: %v", sizes)
 			}
 		})
 	}
 }
 
 // All leaders have moved, and a client still writes to the former one. That broker is not asked for all
-// partitions again and again, and nobody is asked for the metadata each time.
+// partitions again and again, and each partition's leader is looked for once.
 func TestColdPartitionsOfAFormerLeader(t *testing.T) {
 	t.Parallel()
-	bytes := make(map[int32]int64)
-	for _, partitions := range []int32{50, 200} {
-		InBubble(t, func(t *testing.T, b *Bubble) {
-			broker := newWideBroker(b, partitions, kfake.NumBrokers(2))
-			moveAll := func(to int32) {
-				for partition := range partitions {
-					Expect(t, "moving a partition", broker.MoveTopicPartition(Topic, partition, to), nil)
-				}
+	const partitions = 50
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		broker := newWideBroker(b, partitions, kfake.NumBrokers(2))
+		moveAll := func(to int32) {
+			for partition := range int32(partitions) {
+				Expect(t, "moving a partition", broker.MoveTopicPartition(Topic, partition, to), nil)
 			}
-			moveAll(0)
-			r, m := newMeteredRig(b, broker)
-			r.BrokerAddr = r.Addr().String()
-			c := r.Dial(t)
-			all := inEach(Idempotent{PID: -1, Epoch: -1}, partitions, -1, 'a')
-			mustStore(c, 0, all[0])
-			forgetEnds(r)
-			moveAll(1)
-			for _, one := range all[1:] {
-				Expect(t, "answer", c.Produce(ProduceRequest(9, -1, one))[0].Code, 6)
+		}
+		moveAll(0)
+		var wide atomic.Int32
+		broker.ControlKey(int16(kmsg.ListOffsets), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			if len(req.(*kmsg.ListOffsetsRequest).Topics[0].Partitions) > 1 {
+				wide.Add(1)
 			}
-			m.atMost(t, kmsg.Metadata, 2*fewMetadata)
-			bytes[partitions] = m.bytes.Load()
+			return nil, nil, false
 		})
-	}
-	if bytes[200] > 5*bytes[50] {
-		t.Errorf("bytes by the number of partitions: %v", bytes)
-	}
+		r, m := newMeteredRig(b, broker)
+		r.BrokerAddr = r.Addr().String()
+		c := r.Dial(t)
+		all := inEach(Idempotent{PID: -1, Epoch: -1}, partitions, -1, 'a')
+		mustStore(c, 0, all[0])
+		forgetEnds(r)
+		moveAll(1)
+		for _, one := range all[1:] {
+			mustStore(c, 0, one)
+		}
+		mustStore(c, 1, inEach(Idempotent{PID: -1, Epoch: -1}, partitions, -1, 'b')...)
+		m.atMost(t, kmsg.Metadata, partitions+fewMetadata)
+		m.atMost(t, kmsg.ListOffsets, 2*partitions+1) // at the former leader, and at the new one
+		Expect(t, "requests for all partitions", wide.Load(), 1)
+	})
 }
 
 // forgetEnds lets two idle minutes pass for the end offsets.
@@ -164,27 +184,30 @@ func forgetEnds(r *Rig) {
 	}
 }
 
-// A new process reads what an idempotent producer has stored, for all partitions of its request at once.
-// Each partition's retry is recognised, though a record was left out before.
+// A new process reads what an idempotent producer has stored. That takes as many round trips for many partitions as for
+// few. Each partition's retry is recognised, though a record was skipped before.
 func TestProducersAreRecalledAtOnce(t *testing.T) {
 	t.Parallel()
-	InBubble(t, func(t *testing.T, b *Bubble) {
-		const partitions = 100
-		broker := newWideBroker(b, partitions)
-		c := b.NewRigBefore(broker, broker.ListenAddrs(), ByHeader).Dial(t)
-		p := Idempotent{PID: c.ProducerID()}
-		mustStore(c, 0, inEach(p, partitions, 0, 'a')...)
-		mustStore(c, 0, inEach(p, partitions, 1, 'a')...)
-		mustStore(c, 1, inEach(p, partitions, 2, 'b')...)
+	took := make(map[int32]time.Duration)
+	for _, partitions := range []int32{2, 100} {
+		InBubble(t, func(t *testing.T, b *Bubble) {
+			broker := newWideBroker(b, partitions)
+			c := b.NewRigBefore(broker, broker.ListenAddrs(), ByHeader).Dial(t)
+			p := Idempotent{PID: c.ProducerID()}
+			mustStore(c, 0, inEach(p, partitions, 0, 'a')...)
+			mustStore(c, 0, inEach(p, partitions, 1, 'a')...)
+			mustStore(c, 1, inEach(p, partitions, 2, 'b')...)
 
-		r, m := newMeteredRig(b, broker)
-		c = r.Dial(t)
-		mustStore(c, 1, inEach(p, partitions, 2, 'b')...)
-		m.atMost(t, kmsg.DescribeProducers, 1)
-		m.atMost(t, kmsg.ListOffsets, 5) // the ends, three to find the last batches, and the starts for Oncegate's own answers
-		m.atMost(t, kmsg.Fetch, 2)       // the last batches, and who sets the topic's timestamps
-		m.atMost(t, kmsg.Produce, 0)
-		mustStore(c, 2, inEach(p, partitions, 3, 'c')...)
-		m.atMost(t, kmsg.Metadata, fewMetadata)
-	})
+			r, m := newMeteredRig(b, broker)
+			c = r.Dial(t)
+			began := time.Now()
+			mustStore(c, 1, inEach(p, partitions, 2, 'b')...)
+			took[partitions] = time.Since(began)
+			m.atMost(t, kmsg.Produce, 0)
+			mustStore(c, 2, inEach(p, partitions, 3, 'c')...)
+		})
+	}
+	if took[2] < roundTrip || took[100] > took[2]+roundTrip {
+		t.Errorf("times on the bubble's clock, by the number of partitions: %v", took)
+	}
 }

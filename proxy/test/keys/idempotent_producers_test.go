@@ -140,8 +140,8 @@ func TestPendingKeyOfAnOldEpoch(t *testing.T) {
 	r := NewRig(t, ByHeader)
 	c := r.Dial(t)
 	p := Idempotent{PID: c.ProducerID()}
-	refuseNext(r, wire.RequestTimedOut)
-	Expect(t, "no success", c.Produce(ProduceRequest(9, -1, p.Batch(0, "a")))[0].Code, wire.RequestTimedOut)
+	refuseNext(r, InDoubt)
+	Expect(t, "no success", c.Produce(ProduceRequest(9, -1, p.Batch(0, "a")))[0].Code, InDoubt)
 	p.Epoch++
 	Expect(t, "a new epoch", c.Produce(ProduceRequest(9, -1, p.Batch(0, "b")))[0].Code, 0)
 	Expect(t, "again", r.Insist(t, p.Batch(1, "a")).Code, 0)
@@ -197,8 +197,8 @@ func TestRetryWithNewRecordsStaysInStep(t *testing.T) {
 	r := NewRig(t, ByHeader)
 	c := r.Dial(t)
 	p := Idempotent{PID: c.ProducerID()}
-	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
-	Expect(t, "first attempt", c.Produce(ProduceRequest(9, -1, p.Batch(0, "ab")))[0].Code, 7)
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
+	Expect(t, "first attempt", c.Produce(ProduceRequest(9, -1, p.Batch(0, "ab")))[0].Code, InDoubt)
 	Expect(t, "retry", c.Produce(ProduceRequest(9, -1, p.Batch(0, "abcd"))), []Answer{{0, 0, 0}})
 	Expect(t, "log", r.Values(t), "abcd")
 	Expect(t, "notices", len(r.Notices()), 0)

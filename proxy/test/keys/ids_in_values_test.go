@@ -72,8 +72,8 @@ func TestIDInTheValue(t *testing.T) {
 		c := r.Dial(t)
 		c.Send(Valued{Words: "b=2 d=1"}.Request(9, 0))
 		c.CaughtUp()
-		refuseNext(r, wire.RequestTimedOut)
-		Expect(t, "in doubt", c.Code(Valued{Words: "e=1 f=1"}), wire.RequestTimedOut)
+		refuseNext(r, InDoubt)
+		Expect(t, "in doubt", c.Code(Valued{Words: "e=1 f=1"}), InDoubt)
 		Expect(t, "a part", persist(r, t, Valued{Words: "f=1"}), 0)
 		Expect(t, "whole", persist(r, t, Valued{Words: "e=1 f=1"}), 0)
 		Expect(t, "log end", c.End(0), 6)
@@ -131,7 +131,7 @@ func TestLogIsReadWhileTheRegistryIsDown(t *testing.T) {
 			if where == "slot" {
 				store = Sharing(t, redis.Start(t))
 			}
-			before, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, store, registry.byAvro(t))
+			before, l := NewLyingRig(t, WithCode(InDoubt), store, registry.byAvro(t))
 			if where == "loan" { // its first record is left out, so the log does not have its sequences
 				Expect(t, "earlier", persist(before, t, Valued{Words: "1:x"}), 0)
 				pid := before.Dial(t).ProducerID()
@@ -140,7 +140,7 @@ func TestLogIsReadWhileTheRegistryIsDown(t *testing.T) {
 				Expect(t, "first", persist(before, t, first), 0)
 			} else {
 				l.Once()
-				Expect(t, "first", before.Dial(t).Code(first), 7)
+				Expect(t, "first", before.Dial(t).Code(first), InDoubt)
 			}
 			registry.down.Store("1")
 			r := NewRigBefore(t, before.Broker, before.Broker.ListenAddrs(), store, registry.byAvro(t), func(c *proxy.Config) { c.Keys.Rebuild = where == "rebuild" })

@@ -20,9 +20,9 @@ func TestKeysWhileAFollowerLags(t *testing.T) {
 	sent := make(chan *kmsg.ProduceRequest, 1)
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		sent <- req.(*kmsg.ProduceRequest)
-		return Refusal(req, 7), nil, true
+		return Refusal(req, InDoubt), nil, true
 	})
-	Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent)))[0].Code, 7)
+	Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent)))[0].Code, InDoubt)
 	Expect(t, "the leader has it", r.Direct(t).Produce(<-sent)[0].Code, 0)
 	var lags atomic.Bool
 	lags.Store(true)

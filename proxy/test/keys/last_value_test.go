@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/batches"
@@ -81,10 +80,10 @@ func lastValues(r *Rig, t *testing.T) map[string]string {
 func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
 	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, stored := range []bool{false, true} {
-			r, l := NewLyingRig(t, WithCode(wire.NotLeaderOrFollower), ByHeader, store)
+			r, l := NewLyingRig(t, WithCode(InDoubt), ByHeader, store)
 			c := r.Dial(t)
-			r.FailNext(l, wire.NotLeaderOrFollower, stored)
-			Expect(t, "first attempt", c.Produce(rows("o=0#0 a a=1#1"))[0].Code, wire.NotLeaderOrFollower)
+			r.FailNext(l, InDoubt, stored)
+			Expect(t, "first attempt", c.Produce(rows("o=0#0 a a=1#1"))[0].Code, InDoubt)
 			Expect(t, "retry", c.Produce(rows("o=0#0 a a=1#1 b b=2#2 c=3#3 c"))[0].Code, 0)
 			Expect(t, fmt.Sprint("last values; stored ", stored), lastValues(r, t), map[string]string{"o": "0", "a": "1", "b": "2", "c": ""})
 		}

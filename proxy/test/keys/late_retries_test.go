@@ -19,11 +19,11 @@ import (
 
 // newDoubtingRig returns a rig, and a function that stores a batch but gets an error for it.
 func newDoubtingRig(t *testing.T) (*Rig, func(Batch)) {
-	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, ByContent)
+	r, l := NewLyingRig(t, WithCode(InDoubt), ByContent)
 	return r, func(b Batch) {
 		t.Helper()
 		l.Once()
-		Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, b)), []Answer{{0, 7, -1}})
+		Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, b)), []Answer{{0, InDoubt, -1}})
 	}
 }
 
@@ -138,12 +138,12 @@ func TestKeysWithoutANewestTimestamp(t *testing.T) {
 	batch := req.Topics[0].Partitions[0].Records
 	binary.BigEndian.PutUint64(batch[maxTimestampAt:], 1<<64-1)
 	wire.SealBatch(batch)
-	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 6), nil, true })
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
 	r.Broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
 		t.Error("the log is searched")
 		return nil, nil, false
 	})
-	Expect(t, "first", c.Produce(req)[0].Code, 6)
+	Expect(t, "first", c.Produce(req)[0].Code, InDoubt)
 	Expect(t, "retry", c.Produce(req)[0].Code, 0)
 }
 

@@ -20,7 +20,7 @@ func TestRepeatedKeyDoesNotOvertake(t *testing.T) {
 	for name, store := range map[string]func(*proxy.Config){"in memory": ByHeader, "shared": Sharing(t, redis.Start(t))} {
 		for _, batches := range [][]string{{"a", "bc", "cd"}, {"a", "bc", "bcd"}} {
 			r := NewRig(t, store, func(c *proxy.Config) { c.GiveUp = time.Minute })
-			c, direct, release := r.Dial(t), r.Direct(t), make(chan struct{})
+			c, release := r.Dial(t), make(chan struct{})
 			var holds atomic.Bool
 			r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 				if !holds.Swap(true) { // only the first request; other connections go on
@@ -32,18 +32,14 @@ func TestRepeatedKeyDoesNotOvertake(t *testing.T) {
 			var sent []int32
 			for _, values := range batches {
 				b := Plain(0, values, Recent)
-				b.Large = true
 				for _, v := range values {
 					b.IDs += string(v) + " "
 				}
 				req := ProduceRequest(9, 1, b)
 				all, sent = append(all, req), append(sent, c.Send(req))
 				Eventually(t, "the broker has the first batch", holds.Load)
-				Eventually(t, "the second goes by itself", func() bool { return r.Stats().Stamped.Load() >= uint64(min(len(sent), 2)) })
 			}
-			Eventually(t, "the last batch waits for its question to the broker, or has overtaken", func() bool {
-				return r.Unanswered() > 2 || direct.End(0) > 0
-			})
+			Eventually(t, "all have arrived", func() bool { return r.Unanswered() > 2 })
 			close(release)
 			for i, id := range sent {
 				Expect(t, name+": answer", AnswersOf(c.Receive(all[i], id))[0].Code, 0)

@@ -66,7 +66,7 @@ func TestRefusalOfOneCopyKeepsTheSlot(t *testing.T) {
 	t.Parallel()
 	for _, shared := range []bool{false, true} {
 		a, b := twoGates(t, shared)
-		for _, code := range []int16{7, 19} {
+		for _, code := range []int16{InDoubt, 19} {
 			refuseNext(a, code)
 			Expect(t, "refused", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(1, "1")))[0].Code, code)
 		}
@@ -178,8 +178,7 @@ func TestRaceForKeysCostsKafkaLittle(t *testing.T) {
 		<-held
 		Expect(t, "the fast one", fast.Produce(ProduceRequest(9, 1, WithIDs(0, fmt.Sprintf("b%d c%[1]d", round))))[0].Code, 0)
 		close(release)
-		Expect(t, "the slow one", AnswersOf(slow.Receive(late, id))[0].Code, wire.NotEnoughReplicas)
-		Expect(t, "its retry", slow.Produce(late)[0].Code, 0)
+		Expect(t, "the slow one", AnswersOf(slow.Receive(late, id))[0].Code, wire.None)
 	}
 	race(0)
 	connections, ids := load.during(func() {

@@ -66,7 +66,7 @@ func TestDeliveriesAreReadFromTheirTopic(t *testing.T) {
 // Then the log has to tell which deliveries the slot holds.
 func TestDeliveriesAreFoundInTheirSlot(t *testing.T) {
 	t.Parallel()
-	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, 7), false }, ByHeader, withTry)
+	r, l := NewLyingRig(t, WithCode(InDoubt), ByHeader, withTry)
 	batch := func(tries ...string) testBatchOf {
 		var all []kmsg.Record
 		for _, try := range tries {
@@ -75,7 +75,7 @@ func TestDeliveriesAreFoundInTheirSlot(t *testing.T) {
 		return all
 	}
 	l.Once()
-	Expect(t, "first", r.Dial(t).Produce(batch("1", "2", "3").request())[0].Code, 7)
+	Expect(t, "first", r.Dial(t).Produce(batch("1", "2", "3").request())[0].Code, InDoubt)
 	r.Deliver(t, "a try=2", "a try=4")
 	r.Deliver(t, "a try=1", "a try=3")
 	Expect(t, "log end", r.Direct(t).End(0), 4)

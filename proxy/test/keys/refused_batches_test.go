@@ -16,7 +16,7 @@ import (
 func TestRefusedKeyInAnotherPartition(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	for code, want := range map[int16]int16{10: 10, 29: 29, 87: 87, 6: 7, 19: 19} {
+	for code, want := range map[int16]int16{10: 10, 29: 29, 87: 87, 19: 19} {
 		r := NewRig(t, Sharing(t, server))
 		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.Broker.KeepControl()
@@ -53,12 +53,14 @@ func TestRetryWaitsForThePartitionOfItsFirstTry(t *testing.T) {
 		return Refusal(req, int16(code.Load())), nil, true
 	})
 	c := r.Dial(t)
-	code.Store(int32(wire.RequestTimedOut))
-	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent)))[0].Code, wire.RequestTimedOut)
+	code.Store(int32(InDoubt))
+	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent)))[0].Code, InDoubt)
 	code.Store(int32(wire.NotLeaderOrFollower))
-	Expect(t, "without a leader", c.Produce(ProduceRequest(9, 1, Plain(1, "a", Recent)))[0].Code, wire.RequestTimedOut)
+	retry := ProduceRequest(9, 1, Plain(1, "a", Recent))
+	id := c.Send(retry)
+	Eventually(t, "the retry finds no leader", func() bool { return r.Stats().Resent.Load() > 0 })
 	Expect(t, "another message", r.Insist(t, Plain(1, "b", Recent)), Answer{1, 0, 0})
 	code.Store(int32(wire.None))
-	Expect(t, "with a leader", r.Insist(t, Plain(1, "a", Recent)), Answer{1, 0, -1})
+	Expect(t, "with a leader", AnswersOf(c.Receive(retry, id))[0], Answer{1, 0, -1})
 	Expect(t, "log ends", r.Direct(t).Ends(2), []int64{1, 1})
 }

@@ -69,8 +69,8 @@ func TestRetryOnACompactedTopicIsStoredOnce(t *testing.T) {
 	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := newTopicRig(t, "compact", store)
 		c := r.Dial(t)
-		refuseNext(r, 7)
-		Expect(t, "the first attempt", c.Produce(rows("k=1#a k=2#b"))[0].Code, 7)
+		refuseNext(r, InDoubt)
+		Expect(t, "the first attempt", c.Produce(rows("k=1#a k=2#b"))[0].Code, InDoubt)
 		Expect(t, "a later batch", c.Produce(rows("k=3#c"))[0].Code, 0)
 		for _, part := range []string{"k=1#a k=2#b", "k=2#b"} {
 			Expect(t, "the retry", c.Produce(rows(part))[0].Code, 0)

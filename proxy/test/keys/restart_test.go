@@ -48,8 +48,8 @@ func TestKeysSurviveKills(t *testing.T) {
 	next, dir := killed(t, broker, dir)
 	close(release)
 	c.Receive(ProduceRequest(9, 1), id)
-	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
-	Expect(t, "not stored", next.Dial(t).Produce(ProduceRequest(9, 1, Plain(2, "fg", Recent)))[0].Code, 7)
+	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
+	Expect(t, "not stored", next.Dial(t).Produce(ProduceRequest(9, 1, Plain(2, "fg", Recent)))[0].Code, InDoubt)
 	for range 2 {
 		next, dir = killed(t, broker, dir)
 		Expect(t, "stored before", next.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent))), []Answer{{0, 0, 0}})
@@ -66,7 +66,6 @@ func TestBatchWithoutIDsKeepsItsPlaceAfterAKill(t *testing.T) {
 	t.Parallel()
 	first, c, handled := NewUnanswered(t, []bool{false}, ByHeader)
 	withID, without := Mixed("a"), Mixed("B")
-	withID.Large, without.Large = true, true
 	c.Send(ProduceRequest(9, 1, withID))
 	Eventually(t, "the first is on its way", handled)
 	c.Send(ProduceRequest(9, 1, without))

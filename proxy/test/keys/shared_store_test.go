@@ -25,8 +25,8 @@ func TestSharedKeys(t *testing.T) {
 	Expect(t, "first", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(0, "1 2"))), []Answer{{0, 0, 0}})
 	Expect(t, "again", b.Insist(t, WithIDs(0, "2 3")).Code, 0)
 	Expect(t, "to another partition", a.Insist(t, WithIDs(1, "1 2 3")), Answer{1, 0, -1})
-	a.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
-	Expect(t, "not stored", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(1, "4 5")))[0].Code, 7)
+	a.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
+	Expect(t, "not stored", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(1, "4 5")))[0].Code, InDoubt)
 	Expect(t, "stored by the other one", b.Insist(t, WithIDs(2, "5")).Code, 0)
 	Expect(t, "the rest", a.Insist(t, WithIDs(0, "4 5 6")).Code, 0)
 	Expect(t, "two batches", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(0, "7"), WithIDs(1, "8"))), []Answer{{0, 0, 5}, {1, 0, 1}})
@@ -55,8 +55,7 @@ func TestLateBatchOfAnOldClaim(t *testing.T) {
 	<-underWay
 	Expect(t, "through the other one", b.Insist(t, WithIDs(1, "2 3")).Code, 0)
 	close(goOn)
-	Expect(t, "the late batch", <-late, wire.NotEnoughReplicas)
-	Expect(t, "its retry", a.Insist(t, WithIDs(0, "1 2")).Code, 0)
+	Expect(t, "the late batch", <-late, wire.None)
 	Expect(t, "log ends", a.Direct(t).Ends(2), []int64{2, 1})
 }
 
@@ -102,7 +101,9 @@ func TestKeyedProducerComesBack(t *testing.T) {
 		return codes
 	}
 	for range 2 {
-		a.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 6), nil, true })
+		a.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			return Refusal(req, wire.NotEnoughReplicas), nil, true
+		})
 		Expect(t, "a success behind a refused batch", slices.Contains(send(one, 0, 1, 2), wire.None), false)
 	}
 	Expect(t, "through the other one", send(other, 0, 1, 2), []int16{0, 0, 0})
@@ -124,8 +125,8 @@ func TestKeyedBatchesFailInOrderOnTwoConnections(t *testing.T) {
 		return c.Produce(ProduceRequest(9, -1, b))[0].Code
 	}
 	for _, c := range []*Client{old, next} {
-		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 7), nil, true })
-		Expect(t, "the first batch", send(c, 0), 7)
+		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
+		Expect(t, "the first batch", send(c, 0), InDoubt)
 	}
 	Expect(t, "the second batch", []int16{send(old, 1), send(next, 1)}, []int16{19, 19})
 	Expect(t, "both again", []int16{send(next, 0), send(next, 1)}, []int16{0, 0})
@@ -160,7 +161,7 @@ func TestBatchInTwoSlots(t *testing.T) {
 		var writes atomic.Int32
 		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.Broker.KeepControl()
-			return Refusal(req, 7), nil, writes.Add(1) == 1
+			return Refusal(req, InDoubt), nil, writes.Add(1) == 1
 		})
 		r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.Broker.KeepControl()
@@ -170,7 +171,7 @@ func TestBatchInTwoSlots(t *testing.T) {
 		})
 		some, all := WithIDs(0, "2 4 6 8"), WithIDs(0, "1 2 3 4 5 6 7 8 9")
 		some.Values, all.Values = "2468", "123456789"
-		Expect(t, "some", r.Dial(t).Produce(ProduceRequest(9, 1, some))[0].Code, 7)
+		Expect(t, "some", r.Dial(t).Produce(ProduceRequest(9, 1, some))[0].Code, InDoubt)
 		Expect(t, "all", r.Dial(t).Produce(ProduceRequest(9, 1, all))[0].Code, 0)
 		if mayRead {
 			Expect(t, "log", r.Values(t), "123456789")

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 )
 
@@ -21,16 +21,16 @@ func TestMessagesBeforeAnEndAreStored(t *testing.T) {
 	c.WarmUp()
 	release := make(chan struct{})
 	r.HoldProduce(release)
-	sendTogether(c, strings.Split(letters[:producerids.MaxInFlight], ""))
-	Eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == 1+producerids.MaxInFlight })
-	sendTogether(c, strings.Split(letters[producerids.MaxInFlight:], ""))
+	sendTogether(c, strings.Split(letters[:dedup.MaxInFlight], ""))
+	Eventually(t, "the first ones are in flight", func() bool { return r.Stats().Stamped.Load() == 1+dedup.MaxInFlight })
+	sendTogether(c, strings.Split(letters[dedup.MaxInFlight:], ""))
 	client := r.TheSession(t).Client().Digest()
 	r.Receipts.BeginDisconnect(client) // recording the end takes a while
 	c.Conn.Close()
-	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() >= producerids.MaxInFlight })
+	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() >= dedup.MaxInFlight })
 	close(release)
 	direct := r.Direct(t)
-	Eventually(t, "the first ones are stored", func() bool { return direct.End(0) > producerids.MaxInFlight })
+	Eventually(t, "the first ones are stored", func() bool { return direct.End(0) > dedup.MaxInFlight })
 	Eventually(t, "all are answered", func() bool { return r.Sum(func(s *Session) int { return s.Counts().Queued }) == 0 })
 	r.Receipts.EndDisconnect(client)
 	Eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })

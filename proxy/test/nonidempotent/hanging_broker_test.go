@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
 )
@@ -103,7 +103,7 @@ func (l leaving) stored(t *testing.T, h *hanging, resume func(*Session) bool) (t
 		Eventually(t, "the first requests go one by one", func() bool {
 			s.Client().Conn.Lock()
 			defer s.Client().Conn.Unlock()
-			return s.Counts().Queued >= min(n+1, producerids.MaxInFlight)
+			return s.Counts().Queued >= min(n+1, dedup.MaxInFlight)
 		})
 	}
 	Eventually(t, "the broker has a batch of each", func() bool { return h.stores.Load() == 2 })

@@ -20,15 +20,17 @@ func TestEndBetweenTwoProducers(t *testing.T) {
 	held := r.HoldProduce(release)
 	c.Send(ProduceRequest(9, 1, Plain(0, "a", 7)))
 	<-held
+	asked := make(chan struct{})
 	r.Broker.ControlKey(int16(kmsg.InitProducerID), func(kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.DropControl()
+		close(asked)
 		fake.Hold(r.Broker, release)
 		return nil, nil, false
 	})
 	s := r.TheSession(t)
 	r.ConnGeneration.Add(1) // the producer id can't be used any more
 	c.Send(ProduceRequest(9, 1, Plain(1, "b", 7)))
-	Eventually(t, "it has no producer", func() bool { return r.Sum(func(s *Session) int { return len(s.Pipeline().ProducerIDs().All()) }) == 0 })
+	<-asked
 	s.OutboxMu.Lock() // it takes a while to learn what has arrived
 	defer s.OutboxMu.Unlock()
 	c.Conn.Close()

@@ -41,7 +41,7 @@ func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 		"keys": {[]func(*proxy.Config){ByContent}, func(t *testing.T, r *Rig) { r.Insist(t, Plain(0, "ac", Recent)) }},
 		"old slot of keys": {[]func(*proxy.Config){ByContent}, func(t *testing.T, r *Rig) {
 			r.Insist(t, Plain(0, "x", Recent))
-			answerNext(r, wire.RequestTimedOut, func(*kmsg.ProduceResponse) {})
+			answerNext(r, InDoubt, func(*kmsg.ProduceResponse) {})
 			r.Dial(t).Produce(writeWords(9, "b d", Recent))
 		}},
 	} {
@@ -63,10 +63,8 @@ func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 				}
 				Expect(t, "answer", []any{got.ErrorCode, got.LogStartOffset, *got.ErrorMessage}, []any{87, 5, "[RecordError(batchIndex=3, message='x')]"})
 				Expect(t, "record", []any{got.ErrorRecords[0].RelativeOffset, *got.ErrorRecords[0].ErrorMessage}, []any{3, "of message with offset 3"})
-				if name != "old slot of keys" { // that is written over another connection, in version 8
-					Expect(t, "throttle", resp.(*kmsg.ProduceResponse).ThrottleMillis, 9)
-					Expect(t, "has the unknown tag", got.UnknownTags.Len() == 1, version >= 9)
-				}
+				Expect(t, "throttle", resp.(*kmsg.ProduceResponse).ThrottleMillis, 9)
+				Expect(t, "has the unknown tag", got.UnknownTags.Len() == 1, version >= 9)
 			})
 		}
 	}
@@ -203,6 +201,6 @@ func TestForgottenStampOfKeys(t *testing.T) {
 	var refused atomic.Int64
 	refuseStamps(r, 49, func(id int64) bool { return refused.CompareAndSwap(0, id+1) || refused.Load() == id+1 })
 	c, req := r.Dial(t), writeWords(9, "b", Recent)
-	Expect(t, "error", c.Produce(req)[0].Code, wire.NotEnoughReplicas)
-	Expect(t, "retry", c.Produce(req), []Answer{{0, 0, 1}})
+	Expect(t, "answer", c.Produce(req), []Answer{{0, 0, 1}})
+	Expect(t, "a stamp was refused", refused.Load() != 0, true)
 }

@@ -90,7 +90,6 @@ var noticeKinds = []noticeKind{
 	{"most messages of a rule have no id, so the rule does not", NotProtected, ofMissingIDs, either(ruleChanged, ruleFindsIDs)},
 	{"a topic's rule is not applied to messages that have no id", NotProtected, ofMissingIDs, either(ruleChanged, isQuiet)},
 
-	{"messages with acks=0 can be lost", MayBeLost, ofAcks0, isQuiet},
 	{"a client is not protected: it wants no answer", NotProtected, ofAcks0, clientChanged},
 	{"a topic's rule is not applied to a client that wants no answer", NotProtected, ofAcks0, either(ruleChanged, isQuiet)},
 	{"a rule protects a client with acks=0 only in part", NotProtected, ofAcks0, either(ruleChanged, isQuiet)},
@@ -124,7 +123,6 @@ var noticeKinds = []noticeKind{
 	{counts.Exceptions[counts.UnknownOffset].What, Info, "", isQuiet},
 	{"a client is slow", Info, "", isQuiet},
 	{"a client sends faster", Info, "", isQuiet},
-	{"a client with acks=0 sends faster", Info, "", isQuiet},
 }
 
 // kindOf returns the kind of a notice, and its index in noticeKinds. Other notices come last.

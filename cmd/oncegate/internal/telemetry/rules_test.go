@@ -136,13 +136,13 @@ func TestRuleCountsSurviveAReload(t *testing.T) {
 	r.hasLines(`records_total{result="stored",rule="orders json:id"} 0`)
 }
 
-// timeOutOnce lets the broker answer the next batch with REQUEST_TIMED_OUT.
-func (r *rig) timeOutOnce() {
+// failOnce lets the broker answer the next batch with an error.
+func (r *rig) failOnce(code int16) {
 	r.broker.ControlKey(kmsg.Produce.Int16(), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		produceReq, resp := req.(*kmsg.ProduceRequest), req.ResponseKind().(*kmsg.ProduceResponse)
 		resp.Topics = []kmsg.ProduceResponseTopic{{
 			Topic: topic, TopicID: produceReq.Topics[0].TopicID,
-			Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: wire.RequestTimedOut, BaseOffset: -1}},
+			Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: code, BaseOffset: -1}},
 		}}
 		return resp, nil, true
 	})
@@ -153,7 +153,7 @@ func TestUnheardRecordsCountOnce(t *testing.T) {
 	t.Parallel()
 	r := newPage(t, withRules(byJSON))
 	c := r.dial("shop")
-	r.timeOutOnce()
+	r.failOnce(wire.RequestTimedOut)
 	for _, words := range []string{`{"id":1} {"id":1}`, `{"id":1}`, `{} {}`} {
 		req := raw.Request(batchOf(0, words))
 		req.Acks = 0
@@ -200,7 +200,7 @@ func TestRecordsWrittenInTurnsCountOnce(t *testing.T) {
 	r := newPage(t, withRules(byJSON))
 	c := r.dial("shop")
 	r.produce(c, batchOf(0, `{"id":1}`))
-	r.timeOutOnce()
+	r.failOnce(wire.NotEnoughReplicasAfterAppend)
 	if a := r.produce(c, batchOf(0, `{"id":2} {"id":3}`)); a.Code == wire.None {
 		t.Fatal("the first attempt has not failed")
 	}

@@ -7,6 +7,7 @@
 package ask
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -42,6 +43,8 @@ type Broker struct {
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
 
+	via func(kmsg.Request) (kmsg.Response, error) // see Via; nil for the client's own connection
+
 	logs           kafkalog.ClientConn
 	reconfirming   map[string]func() error   // see Reconfirm; by topic
 	confirmed      map[uint32]struct{}       // see ConfirmTopics; by the topic's handle in Client.Topics
@@ -54,13 +57,19 @@ type Broker struct {
 	ahead          func() error              // waits for the response to AskAhead; nil if there is none
 	loginConfirmed bool
 	unstampable    atomic.Bool
-	former         formerLeader
 }
 
 // Init prepares b for a client, whose requests are read into view.
 func (b *Broker) Init(cfg *Config, client *step.Client, view *step.View) {
 	b.cfg, b.client, b.conn, b.view = cfg, client, client.Conn, view
-	b.logs.Merger = &kafkalog.Merger{Send: b.postIfOffered, Yield: b.Tasks.Yield, Uplinks: client.Uplinks.Load}
+	b.logs.Merger = &kafkalog.Merger{Send: b.postIfOffered, Yield: b.Tasks.Yield}
+}
+
+// Via returns a Broker that asks in another way, and knows nothing yet. It is for Verify and ListOffsets, in another
+// goroutine. ask must refuse the requests that its broker does not know.
+func (b *Broker) Via(ctx context.Context, ask kafkalog.Ask) *Broker {
+	via := func(req kmsg.Request) (kmsg.Response, error) { return ask(ctx, req) }
+	return &Broker{cfg: b.cfg, client: b.client, conn: b.conn, via: via}
 }
 
 // Send sends a request, and decodes the response.
@@ -68,6 +77,10 @@ func (b *Broker) Send(req kmsg.Request) (kmsg.Response, error) { return b.post(r
 
 // post sends a request, and returns a function that waits for the response.
 func (b *Broker) post(req kmsg.Request) kafkalog.Await {
+	if b.via != nil {
+		resp, err := b.via(req)
+		return func() (kmsg.Response, error) { return resp, err }
+	}
 	await := b.conn.RoundTrip(req)
 	return func() (kmsg.Response, error) {
 		a, err := await()
@@ -83,14 +96,12 @@ func (b *Broker) post(req kmsg.Request) kafkalog.Await {
 	}
 }
 
-// SendIfOffered calls Send, but refuses a request that the broker doesn't support, since the broker
+// postIfOffered calls post, but refuses a request that the broker doesn't support, since the broker
 // would close the connection. It answers ApiVersions with what Newest has learnt.
-func (b *Broker) SendIfOffered(req kmsg.Request) (kmsg.Response, error) {
-	return b.postIfOffered(req)()
-}
-
-// postIfOffered is SendIfOffered without the wait.
 func (b *Broker) postIfOffered(req kmsg.Request) kafkalog.Await {
+	if b.via != nil {
+		return b.post(req)
+	}
 	var local kmsg.Response
 	newest, err := b.Newest(kmsg.Key(req.Key()))
 	switch {
@@ -127,10 +138,13 @@ const ErrNotOffered = sarama.ErrUnsupportedVersion
 // broker breaks.
 func (b *Broker) Newest(key kmsg.Key) (int16, error) {
 	generation, known := b.client.Endpoint.Generation(), b.client.Endpoint.Versions.Load()
-	if known == nil || known.Generation != generation {
+	if known == nil || known.Generation != generation || b.via != nil {
 		resp, err := b.Send(kmsg.NewPtrApiVersionsRequest())
 		if err != nil {
 			return -1, err
+		}
+		if b.via != nil { // it may be another broker than the endpoint's
+			return newestIn(resp.(*kmsg.ApiVersionsResponse), key), nil
 		}
 		known = b.client.Endpoint.NoteVersions(generation, resp.(*kmsg.ApiVersionsResponse))
 	}
@@ -140,19 +154,13 @@ func (b *Broker) Newest(key kmsg.Key) (int16, error) {
 	return -1, nil
 }
 
-// Produce sends a batch for partition i in a request of Oncegate's own. The caller must call await, which waits for
-// the response. That has one partition.
-func (b *Broker) Produce(i int, batch []byte) (await func() (*kmsg.ProduceResponse, error)) {
-	part := &b.view.Partitions[i]
-	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = b.view.Header.Version, -1, step.RaisedTimeout
-	topic, one := kmsg.NewProduceRequestTopic(), kmsg.NewProduceRequestTopicPartition()
-	topic.Topic, topic.TopicID = string(part.Topic), part.TopicID
-	one.Partition, one.Records = part.Index, batch
-	topic.Partitions = append(topic.Partitions, one)
-	req.Topics = append(req.Topics, topic)
-	posted := b.logs.Merger.Post(req)
-	return func() (*kmsg.ProduceResponse, error) { return kafkalog.Produced(posted()) }
+func newestIn(versions *kmsg.ApiVersionsResponse, key kmsg.Key) int16 {
+	for _, k := range versions.ApiKeys {
+		if k.ApiKey == int16(key) {
+			return k.MaxVersion
+		}
+	}
+	return -1
 }
 
 // ConfirmLogin makes sure that the client has logged in to the broker, if clients do that
@@ -175,23 +183,8 @@ func (b *Broker) ViewLog(i int) *kafkalog.Reader {
 	return b.logs.Reader(b.client.Topics.Name(part.Topic, part.TopicID), part.Index)
 }
 
-// Log returns the log of any partition. It uses Oncegate's own connections, which follow the leader. But if the
-// client has logged in to the broker itself, there is only the client's connection.
-func (b *Broker) Log(topic string, index int32) kafkalog.Log {
-	if b.client.SASLPassthrough.Load() {
-		return b.logs.Log(topic, index)
-	}
-	return b.cfg.Leaders.Log(b.cfg.Cluster, topic, index)
-}
-
-// LogOf returns the log that batch i is for. It uses the client's connection: that is open already, and a write
-// there can't overtake the client's earlier batches. If the leader has moved, the client gets the error, and follows it.
-// A client with acks=0 gets no errors, so Oncegate follows the leader for it.
-func (b *Broker) LogOf(i int) kafkalog.Log {
-	part := &b.view.Partitions[i]
-	topic := b.client.Topics.Name(part.Topic, part.TopicID)
-	if b.view.Acks == 0 {
-		return b.Log(topic, part.Index).Believing(b.client.Endpoint.Node)
-	}
-	return b.logs.Log(topic, part.Index)
+// LogOf returns the log that a batch is for. It uses the client's connection, so it is read after the client's earlier
+// batches are written. If the leader has moved, the client gets the error, and follows it.
+func (b *Broker) LogOf(part *wire.ProducePartition) kafkalog.Log {
+	return b.logs.Log(b.client.Topics.Name(part.Topic, part.TopicID), part.Index)
 }

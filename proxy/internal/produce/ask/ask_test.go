@@ -16,7 +16,7 @@ import (
 func TestUnsupportedRequestIsNotSent(t *testing.T) {
 	c := NewWorld(t).Connect()
 	for range 2 {
-		_, err := c.Ask.SendIfOffered(kmsg.NewPtrListOffsetsRequest())
+		_, err := c.Ask.Once(kmsg.NewPtrListOffsetsRequest())()
 		Expect(t, "error", err, ask.ErrNotOffered)
 	}
 	Expect(t, "requests", c.Questions, []kmsg.Key{kmsg.ApiVersions})
@@ -63,7 +63,7 @@ func TestMayWrite(t *testing.T) {
 				return nil
 			}
 			c.Read(Plain("a"))
-			Expect(t, "error", c.Ask.MayWrite(0), want.err)
+			Expect(t, "error", c.Ask.MayWrite(&c.View.Partitions[0]), want.err)
 			Expect(t, "Produce requests", writes, want.writes)
 		})
 	}

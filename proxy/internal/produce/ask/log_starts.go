@@ -14,18 +14,18 @@ import (
 // Offsets holds a broker's responses to ListOffsets. It lacks the partitions for which there is no response.
 type Offsets map[topics.Partition]kmsg.ListOffsetsResponseTopicPartition
 
-// LogStarts asks where the logs of some partitions start, in one request. Everybody who may write may ask that.
-func (b *Broker) LogStarts(all []topics.Partition) Offsets {
-	return b.postLogStarts(all, b.postIfOffered)()
+// ListOffsets asks where the logs of some partitions start or end, in one request. at is kafkalog.Oldest or
+// kafkalog.Newest. Everybody who may write may ask that.
+func (b *Broker) ListOffsets(all []topics.Partition, at int64) Offsets {
+	return b.postListOffsets(all, at, b.postIfOffered)()
 }
 
-// LogStartsOnce is LogStarts by way of Once.
+// LogStartsOnce asks where some logs start, by way of Once.
 func (b *Broker) LogStartsOnce(all []topics.Partition) (await func() Offsets) {
-	return sync.OnceValue(b.postLogStarts(all, b.Once))
+	return sync.OnceValue(b.postListOffsets(all, kafkalog.Oldest, b.Once))
 }
 
-func (b *Broker) postLogStarts(all []topics.Partition, post func(kmsg.Request) kafkalog.Await) (await func() Offsets) {
-	const earliest = -2
+func (b *Broker) postListOffsets(all []topics.Partition, timestamp int64, post func(kmsg.Request) kafkalog.Await) (await func() Offsets) {
 	all = slices.SortedFunc(slices.Values(all), func(a, b topics.Partition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})
@@ -42,7 +42,7 @@ func (b *Broker) postLogStarts(all []topics.Partition, post func(kmsg.Request) k
 			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name})
 		}
 		last := &req.Topics[len(req.Topics)-1]
-		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: at.Index, Timestamp: earliest})
+		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: at.Index, Timestamp: timestamp})
 	}
 	if len(req.Topics) == 0 {
 		return func() Offsets { return nil }

@@ -8,8 +8,10 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
 // Oncegate answers some batches itself, and no broker checks who has sent those. So it asks whether the
@@ -51,12 +53,9 @@ func (b *Broker) noteRights(topic uint32, all rights) {
 	b.rights[topic] = access{all.to(kmsg.ACLOperationWrite), all.to(kmsg.ACLOperationRead)}
 }
 
-// ListsRead reports whether the broker has listed the right to read batch i's topic. hasList is false if it
-// has sent no list.
-func (b *Broker) ListsRead(i int) (listed, hasList bool) {
-	part := &b.view.Partitions[i]
-	r := b.rights[b.client.Topics.Known(part.Topic, part.TopicID)].read
-	return r == granted, r != unknown
+// ListsRead reports whether the broker has listed the user's rights for a batch's topic, and READ is among them.
+func (b *Broker) ListsRead(part *wire.ProducePartition) bool {
+	return b.rights[b.client.Topics.Known(part.Topic, part.TopicID)].read == granted
 }
 
 // LacksRead reports whether the broker has listed the user's rights for a batch's topic, and READ is not among them.
@@ -78,24 +77,22 @@ func (r Refusal) Error() string {
 func (b *Broker) Doubt() { b.doubts.Store(true) }
 
 // MayWrite calls Verify, unless the broker has granted the right in this connection before.
-func (b *Broker) MayWrite(i int) error {
+func (b *Broker) MayWrite(part *wire.ProducePartition) error {
 	if b.doubts.Load() {
 		b.doubts.Store(false)
 		clear(b.rights)
 		b.DoubtTopics()
 	}
-	part := &b.view.Partitions[i]
 	if topic := b.client.Topics.Known(part.Topic, part.TopicID); b.rights[topic].write == granted && b.IsConfirmed(topic) {
 		return nil
 	}
-	return b.Verify(i)
+	return b.Verify(part)
 }
 
-// Verify asks for the id of batch i's topic as Reconfirm does, and whether the connection's user may write
+// Verify asks for the id of a batch's topic as Reconfirm does, and whether the connection's user may write
 // to it. If not, the error is a Refusal. If the broker lists no rights, Verify assumes that Oncegate's
 // own user may write.
-func (b *Broker) Verify(i int) error {
-	part := &b.view.Partitions[i]
+func (b *Broker) Verify(part *wire.ProducePartition) error {
 	err := b.Reconfirm(part)
 	topic := b.client.Topics.Known(part.Topic, part.TopicID)
 	switch r := b.rights[topic].write; {
@@ -104,7 +101,7 @@ func (b *Broker) Verify(i int) error {
 	case err != nil, r == granted, r == unknown && !b.client.SASLPassthrough.Load():
 		return err
 	}
-	refused := b.TryWriting(i)
+	refused := b.TryWriting(part)
 	if refused != nil || err != nil {
 		return cmp.Or(refused, err)
 	}
@@ -114,10 +111,17 @@ func (b *Broker) Verify(i int) error {
 	return nil
 }
 
-// TryWriting sends a Produce request without records to batch i's partition. A broker checks the right first, and then
+// TryWriting sends a Produce request without records to a batch's partition. A broker checks the right first, and then
 // complains that the batch is missing. Any other error is returned as a Refusal.
-func (b *Broker) TryWriting(i int) error {
-	resp, err := b.Produce(i, []byte{})()
+func (b *Broker) TryWriting(part *wire.ProducePartition) error {
+	const byName = 7 // all brokers that have topic ids know this version
+	req := &kmsg.ProduceRequest{Version: byName, Acks: -1, TimeoutMillis: step.RaisedTimeout}
+	if len(part.Topic) == 0 {
+		req.Version = wire.ProduceByID
+	}
+	nothing := []kmsg.ProduceRequestTopicPartition{{Partition: part.Index, Records: []byte{}}}
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: string(part.Topic), TopicID: part.TopicID, Partitions: nothing}}
+	resp, err := kafkalog.Produced(b.Send(req))
 	if err != nil {
 		return err
 	}

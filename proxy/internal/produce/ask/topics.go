@@ -72,17 +72,17 @@ func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 	return false, nil
 }
 
-// NextRequest is called before a request is decided on. If shares is set, the broker's last responses still count for
-// it, provided that it had arrived when they were asked for. So a backlog of retries shares its round trips.
-func (b *Broker) NextRequest(shares bool) {
-	if b.hasAsked && (!shares || b.conn.HasPassed(b.askedAt)) {
+// NextRequest is called before a request is decided on. The broker's last responses still count for it, provided that it had
+// arrived when they were asked for. So a backlog of retries shares its round trips.
+func (b *Broker) NextRequest() {
+	if b.hasAsked && b.conn.HasPassed(b.askedAt) {
 		b.justConfirmed, b.once, b.hasAsked = nil, nil, false
 	}
 }
 
 // noteAsking is called before a question whose response is kept.
 func (b *Broker) noteAsking() {
-	if !b.hasAsked {
+	if !b.hasAsked && b.via == nil {
 		b.askedAt, b.hasAsked = b.conn.Mark(), true
 	}
 }

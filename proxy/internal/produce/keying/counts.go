@@ -28,14 +28,19 @@ func (rep *reporter) noticeLostIDs(topic string, at topics.Partition, end int64)
 	}
 }
 
-// countSkipped counts n skipped records of a batch, and gives the notices about them.
-func (rep *reporter) countSkipped(kb *keyed.Batch, n int) {
+// countSkipped counts the records of a batch that are not written, and gives the notices about them.
+func (rep *reporter) countSkipped(kb *keyed.Batch, written []bool) {
+	n := 0
+	for _, isWritten := range written {
+		if !isWritten {
+			n++
+		}
+	}
 	rep.cfg.Stats.KeysLeftOut.Add(uint64(n))
 	if n > 0 {
 		rep.noticeUnknownPolicy(kb)
 	}
 	if n > 0 && len(kb.RetryCounters) > 0 {
-		written := writtenRecords(kb)
 		for _, c := range kb.RetryCounters {
 			if !written[c.Record] {
 				rep.noticeCounter(kb.Topic, c.Header)
@@ -49,7 +54,7 @@ func (rep *reporter) countSkipped(kb *keyed.Batch, n int) {
 		for r := range kb.Verdict.Repeats() {
 			all = appendConflict(all, r)
 		}
-		rep.sampleConflicts(kb.Rule, kb.Topic, rep.view.RecordsOf(kb.Index), all)
+		rep.sampleConflicts(kb.Rule, kb.Topic, kb.Raw, all)
 		rep.client.NoticeOnce(notices.Notice{
 			What:   "a client sends messages with a known id but other content; these messages are skipped",
 			Remedy: "if they are different messages, give each its own id, and add conflict=reject or dead-letter= to the rule so that none is lost; if they differ only in a time, all is well",
@@ -74,65 +79,27 @@ func (rep *reporter) sampleConflicts(rule *keyed.Rule, topic string, raw []byte,
 	}
 }
 
-// countPartlySkipped counts the client's batches of which only some records are written.
-func (rep *reporter) countPartlySkipped(kb *keyed.Batch) {
-	partly := uint64(1)
-	if kb.Parts != nil {
-		_, partly = knownParts(kb)
-	}
-	for range partly {
-		rep.cfg.Stats.PartlyLeftOut.Add(1)
-		rep.cfg.Stats.Clients.Retried(rep.client.Name())
-	}
-}
-
-// writtenRecords reports for each record of a batch whether it is written for this batch. That includes the records
-// that an earlier turn has written into a slot that this batch has claimed.
-func writtenRecords(kb *keyed.Batch) []bool {
-	written, claimed := make([]bool, len(kb.Records)), make(map[keys.Key]bool)
-	if kb.NewClaim != nil {
-		for _, r := range kb.NewClaim.Records() {
-			claimed[r.Key] = true
-		}
-	}
-	for i, r := range kb.Records {
-		written[i] = claimed[r.Key] || r.Key == keys.Key{}
-		delete(claimed, r.Key) // a second record with this id is skipped
-	}
-	for _, i := range kb.Verdict.Write {
-		written[i] = true
-	}
-	return written
-}
-
-// Observe counts the stored batches that have a rule but got no slot from this step: the rule only observes, or it
-// has found no id. r is the broker's response to p.
-func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse) {
+// Observe counts the stored batches whose rule only observes. r is the broker's response to p, which may be read into sent.
+func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse, sent *step.View) {
 	k := s.cfg.Keys
-	if k == nil || p.Version < wire.MinProduce {
+	if k == nil || p.Version < wire.MinProduce || !k.Rules().Observes() {
 		return
 	}
-	needsCounting := k.Rules().Observes()
-	for i := range p.Batches {
-		needsCounting = needsCounting || p.Batches[i].NoIDs != nil
-	}
-	if !needsCounting {
-		return
-	}
-	if err := s.sent.ReadOnce(p.Frame); err != nil {
+	if err := sent.ReadOnce(p.Frame); err != nil {
 		return
 	}
 	for j := range r.Partitions {
 		resp := &r.Partitions[j]
-		i := s.sent.IndexOf(resp, j)
+		i := sent.IndexOf(resp, j)
 		if i < 0 || resp.ErrorCode != wire.None || resp.BaseOffset < 0 {
 			continue
 		}
-		s.observe(&p.Batches[i], s.sent, i, resp.BaseOffset)
+		s.observe(&p.Batches[i], sent, i, resp.BaseOffset)
 	}
 }
 
-// ObserveWritten is Observe for the batches of p that the writer has stored. v is the view of p.
+// ObserveWritten is Observe for the batches of p that the writer has stored without a slot. It also counts those in
+// which a rule has found no id. v is the view of p.
 func (s *Step) ObserveWritten(p *step.Request, v *step.View) {
 	if s.cfg.Keys == nil {
 		return
@@ -200,7 +167,7 @@ func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule
 	rep.add(&t)
 	rep.cfg.Stats.KeysRepeated.Add(t.Repeated)
 	if t.Repeated > 0 {
-		rep.noticeRule(part, repeatsObserved)
+		rep.noticeRule(topic, repeatsObserved)
 	}
 }
 

@@ -22,8 +22,7 @@ import (
 // the broker would acknowledge it even if the slot holds the other batch.
 //
 // The letters of a verdict are written before its records are written or acknowledged. So neither a broker nor a
-// receipt can answer the retry of a batch whose letters are missing. The batches of a request wait together for
-// their letters. The requests that arrive meanwhile are joined.
+// receipt can answer the retry of a batch whose letters are missing.
 
 var lettersNotWritten = notices.Notice{
 	What:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",
@@ -47,33 +46,48 @@ type letterState struct {
 	ownsSlot bool   // the batch has claimed the slot of its last verdict itself
 }
 
-// writeLetters writes the letters for a verdict, and waits for them. If they fail, it withdraws the verdict.
-func (s *Step) writeLetters(p *step.Request, kb *keyed.Batch, l *letterState) error {
-	d, err := s.postLetters(p, kb, l)
-	if d == nil {
-		return err
+// needsLetters reports whether the verdict skips a record, or writes into another batch's slot. The letters are written
+// with Oncegate's rights, so the user's right to write must be verified then.
+func (j *job) needsLetters() bool {
+	v := &j.kb.Verdict
+	return len(v.Write) < len(j.kb.Records) || !j.store.OwnsSlot(j.kb)
+}
+
+// writeLetters writes the letters for the verdict, and waits for them. If they fail, it withdraws the verdict.
+func (j *job) writeLetters() error {
+	kb, l := j.kb, &j.deadLetters
+	if deadLetterOf(kb) == "" {
+		return nil
 	}
-	until := time.Now().Add(s.lettersTimeout(p))
-	s.ask.Tasks.Yield()
-	err = s.awaitDelivery(kb, d, until)
+	// The batch becomes a rival before anything is written into the slot.
+	l.ownsSlot = kb.Verdict.Claim != nil && j.store.OwnsSlot(kb)
+	if kb.Verdict.Claim != nil && !l.ownsSlot {
+		j.store.AddRival(kb)
+	}
+	due := l.due(kb)
+	for _, r := range due {
+		l.setSafe(kb, r.Index)
+	}
+	err := j.deliver(due)
 	if err != nil {
-		s.withdraw(kb)
+		j.store.Withdraw(kb)
 	}
 	unfit, isUnfit := errors.AsType[unfitLetter](err)
 	// A client with acks=0 would not learn of the refusal, and Kafka alone would store a valid batch.
-	if isUnfit && !(p.Acks0 && errors.Is(unfit.error, records.ErrTooLarge)) {
+	if isUnfit && !(j.isUnheard() && errors.Is(unfit.error, records.ErrTooLarge)) {
 		return ask.Refusal(codeForUnreadable(unfit.error))
 	}
 	return err
 }
 
-// noteSurelyStored records which of a batch's records a turn has surely stored.
-func (s *Step) noteSurelyStored(kb *keyed.Batch, l *letterState) {
+// noteSurelyStored records which of the batch's records a turn has surely stored.
+func (j *job) noteSurelyStored() {
+	kb, l := j.kb, &j.deadLetters
 	if !l.ownsSlot {
 		return
 	}
-	stored := s.cfg.Keys.StoredRecords(kb)
-	hasRival := s.store.Rivals(s.client.Ctx, []*keyed.Batch{kb}, true)[0]
+	stored := j.cfg.Keys.StoredRecords(kb)
+	hasRival := j.store.Rivals(j.client.Ctx, kb)
 	for _, i := range kb.Verdict.Write {
 		if stored != nil && stored[i] && !hasRival(kb.Records[i].Key) {
 			l.setSafe(kb, i)
@@ -86,44 +100,6 @@ func (l *letterState) setSafe(kb *keyed.Batch, i int) {
 		l.safe = make([]bool, len(kb.Records))
 	}
 	l.safe[i] = true
-}
-
-// noteSlotOwner records whether the slot of a new verdict belongs to the batch. If not, the batch becomes a rival.
-// It must be called before anything is written into the slot.
-func (s *Step) noteSlotOwner(kb *keyed.Batch, l *letterState) {
-	c := kb.Verdict.Claim
-	l.ownsSlot = c != nil && s.store.OwnsSlot(kb)
-	if c != nil && !l.ownsSlot {
-		s.store.AddRival(kb, func() bool {
-			return s.hasInFlight(func(other *keyed.Batch) bool { return other.NewClaim == c })
-		})
-	}
-}
-
-// postLetters begins to write the letters for a verdict. It returns nil if there are none, or after an error.
-func (s *Step) postLetters(p *step.Request, kb *keyed.Batch, l *letterState) (*deadletter.Delivery, error) {
-	if deadLetterOf(kb) == "" {
-		return nil, nil
-	}
-	s.noteSlotOwner(kb, l)
-	due := l.due(kb)
-	if len(due) == 0 {
-		return nil, nil
-	}
-	if kb.Verdict.Claim != nil { // other batches may fill the slot from now on, so it must not be freed if this batch fails
-		p.Stamps[kb.Index].Keyed = kb
-	}
-	if err := s.ask.MayWrite(kb.Index); err != nil { // the letters are written with Oncegate's rights
-		s.withdraw(kb)
-		return nil, err
-	}
-	for _, r := range due {
-		l.setSafe(kb, r.Index)
-	}
-	s.conn.Flush()
-	ctx, cancel := context.WithTimeout(s.client.Ctx, s.lettersTimeout(p))
-	defer cancel()
-	return s.cfg.DeadLetters.Post(ctx, deadLetterOf(kb), lettersOf(kb, s.view.RecordsOf(kb.Index), due)), nil
 }
 
 // due returns the records of a verdict that need a letter, in their order.
@@ -146,10 +122,10 @@ func (l *letterState) due(kb *keyed.Batch) (due []keys.Repeat) {
 	return slices.DeleteFunc(due, func(r keys.Repeat) bool { return l.safe != nil && l.safe[r.Index] || kb.LacksID(r.Index) })
 }
 
-// lettersOf returns the letters for the records of raw that are listed in due.
-func lettersOf(kb *keyed.Batch, raw []byte, due []keys.Repeat) deadletter.Letters {
+// lettersOf returns the letters for the records of a batch that are listed in due.
+func lettersOf(kb *keyed.Batch, due []keys.Repeat) deadletter.Letters {
 	return func(first int, yield func(*deadletter.Letter) bool) error {
-		decoded, err := records.Open(raw)
+		decoded, err := records.Open(kb.Raw)
 		if err != nil {
 			return err
 		}
@@ -173,19 +149,21 @@ func lettersOf(kb *keyed.Batch, raw []byte, due []keys.Repeat) deadletter.Letter
 // dead-letter topic's producer: the broker would refuse other clients' letters with it.
 type unfitLetter struct{ error }
 
-// lettersTimeout returns how long a request may wait for its letters.
-func (s *Step) lettersTimeout(p *step.Request) time.Duration {
-	if p.Acks0 {
-		return acks0Timeout
-	}
-	return s.cfg.GiveUp
-}
+// unheardTimeout is how long a client with acks=0 waits for its letters. It drops messages if Oncegate is slow to read them.
+const unheardTimeout = 5 * time.Second
 
-// awaitDelivery waits until the letters are written, and gives a notice if that fails. Both goroutines of the
-// connection may call it.
-func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time.Time) (err error) {
-	ctx, cancel := context.WithDeadline(s.client.Ctx, until)
+// deliver writes the letters for some records, and waits for them. It gives a notice if that fails.
+func (j *job) deliver(due []keys.Repeat) (err error) {
+	if len(due) == 0 {
+		return nil
+	}
+	kb, timeout := j.kb, j.cfg.GiveUp
+	if j.isUnheard() {
+		timeout = unheardTimeout
+	}
+	ctx, cancel := context.WithTimeout(j.ctx, timeout)
 	defer cancel()
+	d := j.cfg.DeadLetters.Post(ctx, deadLetterOf(kb), lettersOf(kb, due))
 	select {
 	case <-d.Done:
 	case <-ctx.Done():
@@ -196,21 +174,15 @@ func (s *Step) awaitDelivery(kb *keyed.Batch, d *deadletter.Delivery, until time
 	default:
 		err = ctx.Err()
 	}
-	if err == nil || s.client.Ctx.Err() != nil {
+	if err == nil || j.ctx.Err() != nil {
 		return err
 	}
 	if _, isUnfit := errors.AsType[unfitLetter](err); isUnfit {
-		s.report.noticeBatch(kb, letterIsUnfit)
+		j.report.noticeRule(kb.Topic, letterIsUnfit)
 		return err
 	}
 	n := lettersNotWritten
 	n.Topic, n.Detail = kb.Topic, deadLetterOf(kb)
-	s.client.Notice(n)
+	j.client.Notice(n)
 	return fmt.Errorf("the dead letters are not written: %v", err) // not wrapped: the error code is about another topic
-}
-
-// withdraw cancels a verdict for which nothing was written.
-func (s *Step) withdraw(kb *keyed.Batch) {
-	s.store.Withdraw(kb)
-	kb.Verdict = keys.Verdict{} // otherwise an attempt with acks=0 would treat the repeats as done
 }

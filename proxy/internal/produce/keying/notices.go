@@ -15,9 +15,6 @@ import (
 type reporter struct {
 	cfg    *Config
 	client *step.Client
-	view   *step.View // the request that is being decided on
-
-	foundFull bool // the last slot that fillSlot has tried was full already; see countRefilled
 }
 
 // These notices say why a topic's rule is not applied to any of its records.
@@ -111,13 +108,10 @@ func remedyFor(why identity.Why) string {
 	return "give that part a value in every message" + correctRuleAdvice
 }
 
-// noticeRule gives a notice about the rule of a batch's topic. A severe notice is about the whole topic. Any other
+// noticeRule gives a notice about the rule of a topic. A severe notice is about the whole topic. Any other
 // is given once for each client.
-func (rep *reporter) noticeRule(part *wire.ProducePartition, why notices.Notice) {
-	why.Topic = string(part.Topic)
-	if why.Topic == "" {
-		why.Topic = rep.client.Topics.Name(nil, part.TopicID)
-	}
+func (rep *reporter) noticeRule(topic string, why notices.Notice) {
+	why.Topic = topic
 	if why.Severe {
 		rep.client.Notice(why)
 	} else {
@@ -125,30 +119,23 @@ func (rep *reporter) noticeRule(part *wire.ProducePartition, why notices.Notice)
 	}
 }
 
-// noticeBatch calls noticeRule for a batch of the current request.
-func (rep *reporter) noticeBatch(kb *keyed.Batch, why notices.Notice) {
-	rep.noticeRule(&rep.view.Partitions[kb.Index], why)
-}
-
 // skipRule counts the records of a batch that is stored without a check of its ids, and gives the notice that says why.
 func (rep *reporter) skipRule(part *wire.ProducePartition, why notices.Notice) {
 	rep.cfg.Stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
-	rep.noticeRule(part, why)
+	rep.noticeRule(rep.topicOf(part), why)
 }
 
-// noteLacking records which records of a batch have no id. It is called before an enforced rule decides on the
-// batch.
-func (rep *reporter) noteLacking(p *step.Request, kb *keyed.Batch, lacking []records.Lacking) {
-	part := &rep.view.Partitions[kb.Index]
-	kb.WithoutID = lacking
-	rep.countNoID(p, kb.Index, len(lacking))
-	rep.noticeLacking(part, kb.Rule, lacking)
-	switch {
-	case len(lacking) < len(kb.Records) || part.Batch.ProducerID >= 0: // the batch gets a slot
-	case p.Acks0:
-		rep.countWithoutIDs(part, kb.Rule, step.UnknownOffset)
-	default:
-		p.Batches[kb.Index].NoIDs = kb.Rule
+// countUnchecked counts records with acks=0 that are written although their ids can't be checked now.
+func (rep *reporter) countUnchecked(topic string, count int) {
+	rep.cfg.Stats.KeysUnchecked.Add(uint64(max(0, count)))
+	rep.noticeRule(topic, acks0Unchecked)
+}
+
+// noteLacking counts the records of a batch that have no id, under an enforced rule.
+func (rep *reporter) noteLacking(part *wire.ProducePartition, kb *keyed.Batch) {
+	if !kb.IsUnreadable {
+		rep.cfg.Stats.Keyless.Add(uint64(len(kb.WithoutID)))
+		rep.noticeLacking(part, kb.Rule, kb.WithoutID)
 	}
 }
 
@@ -201,24 +188,4 @@ func (rep *reporter) noticeCounter(topic, header string) {
 		Remedy: "if each attempt is to be stored, add the header to IDEMPOTENCY_DELIVERY_HEADERS, or exclude the topic from the rule",
 		Topic:  topic, Detail: header,
 	})
-}
-
-// countNoID counts n records of batch i as stored without a check of their ids. A group counts them later, since
-// its parts may be decided again.
-func (rep *reporter) countNoID(p *step.Request, i, n int) {
-	if p.Group == nil {
-		rep.cfg.Stats.Keyless.Add(uint64(max(0, n)))
-		return
-	}
-	j := p.Group.Joined[i]
-	j.Keyless = n
-	j.NoIDs = n == int(rep.view.Partitions[i].Batch.RecordCount)
-}
-
-// skipBatch counts the records of batch i as stored without a check of their ids, and gives the notice that says
-// why. Unlike skipRule, it works for a joined batch.
-func (rep *reporter) skipBatch(p *step.Request, i int, why notices.Notice) {
-	part := &rep.view.Partitions[i]
-	rep.countNoID(p, i, int(part.Batch.RecordCount))
-	rep.noticeRule(part, why)
 }

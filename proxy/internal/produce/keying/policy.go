@@ -1,12 +1,14 @@
 package keying
 
 import (
+	"context"
 	"errors"
 
+	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -14,15 +16,15 @@ import (
 
 var errPolicyUnknown = errors.New("the broker does not tell whether the topic is compacted")
 
-// policyOf reports whether a batch's topic is compacted. isKnown is false if the broker refuses to say. It asks once for
+// policyOf reports whether the topic of batch i is compacted. isKnown is false if the broker refuses to say. It asks once for
 // each topic. After a refusal, it asks again only for a rule that needs the answer.
-func (s *Step) policyOf(kb *keyed.Batch) (isCompacted, isKnown bool, err error) {
+func (s *Step) policyOf(i int, kb *keyed.Batch) (isCompacted, isKnown bool, err error) {
 	isCompacted, err = s.cfg.Keys.IsCompacted(kb.TopicID, func() (bool, error) {
 		_, wasRefused := s.cfg.unknownPolicies.Load(kb.TopicID)
 		if wasRefused && (!needsPolicy(kb) || s.policyRefused[kb.TopicID]) {
 			return false, errPolicyUnknown
 		}
-		return s.askPolicy(kb)
+		return s.askPolicy(s.client.Ctx, s.ask.ViewLog(i), kb)
 	})
 	if err == errPolicyUnknown {
 		return false, false, nil
@@ -31,8 +33,8 @@ func (s *Step) policyOf(kb *keyed.Batch) (isCompacted, isKnown bool, err error) 
 }
 
 // askPolicy asks the broker whether a batch's topic is compacted.
-func (s *Step) askPolicy(kb *keyed.Batch) (bool, error) {
-	isCompacted, isKnown, err := s.ask.ViewLog(kb.Index).Compacts(s.client.Ctx)
+func (s *Step) askPolicy(ctx context.Context, log *kafkalog.Reader, kb *keyed.Batch) (bool, error) {
+	isCompacted, isKnown, err := log.Compacts(ctx)
 	switch {
 	case isKnown:
 		s.cfg.unknownPolicies.Delete(kb.TopicID)
@@ -44,23 +46,37 @@ func (s *Step) askPolicy(kb *keyed.Batch) (bool, error) {
 	return false, errPolicyUnknown
 }
 
+// policyAgain reports whether a topic is compacted that was created again. It fails if the rule may not suit the topic. The
+// client's retry then comes to checkPolicy.
+func (j *job) policyAgain(ctx context.Context, kb *keyed.Batch) (isCompacted bool, err error) {
+	log := (&kafkalog.ClientConn{Ask: j.w.Ask}).Reader(kb.Topic, kb.Producer.Partition)
+	isCompacted, err = j.cfg.Keys.IsCompacted(kb.TopicID, func() (bool, error) { return j.askPolicy(ctx, log, kb) })
+	switch {
+	case isCompacted && kb.Identity.SkipsCompacted():
+		return true, ask.ErrNoTopic
+	case err == errPolicyUnknown && !needsPolicy(kb):
+		return false, nil
+	}
+	return isCompacted, err
+}
+
 // needsPolicy reports whether a batch's rule may be used only on a topic that is known not to be compacted. That is a rule
 // by record key. A rule by content is enforced as the user has asked.
 func needsPolicy(kb *keyed.Batch) bool {
 	return kb.Identity.SkipsCompacted() && kb.Rule.By != records.ByContent
 }
 
-// checkPolicy reports whether a batch's rule suits its topic's cleanup.policy. If not, it gives a notice.
-func (s *Step) checkPolicy(p *step.Request, kb *keyed.Batch) (suitsTopic bool, err error) {
+// checkPolicy reports whether the rule of batch i suits its topic's cleanup.policy. If not, it gives a notice.
+func (s *Step) checkPolicy(i int, kb *keyed.Batch) (suitsTopic bool, err error) {
 	if !kb.Identity.SkipsCompacted() {
 		return true, nil
 	}
-	isCompacted, isKnown, err := s.policyOf(kb)
+	isCompacted, isKnown, err := s.policyOf(i, kb)
 	switch {
 	case err != nil:
 		return false, err
 	case isCompacted:
-		s.report.skipBatch(p, kb.Index, topicIsCompacted)
+		s.report.skipRule(&s.view.Partitions[i], topicIsCompacted)
 		return false, nil
 	case isKnown:
 		return true, nil
@@ -72,8 +88,11 @@ func (s *Step) checkPolicy(p *step.Request, kb *keyed.Batch) (suitsTopic bool, e
 		})
 		return true, nil
 	case s.login.IsPassthrough(): // the client could write without Oncegate, so it must not get errors now
-		s.policyRefused.add(kb.TopicID)
-		s.report.skipBatch(p, kb.Index, ruleNeedsPolicy)
+		if s.policyRefused == nil || len(s.policyRefused) >= ask.MaxConfirmed {
+			s.policyRefused = make(map[[16]byte]bool)
+		}
+		s.policyRefused[kb.TopicID] = true
+		s.report.skipRule(&s.view.Partitions[i], ruleNeedsPolicy)
 		return false, nil
 	}
 	s.client.Notice(notices.Notice{

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
@@ -21,34 +20,23 @@ import (
 // This file reads from Kafka what a partition has stored of an idempotent producer. That is needed when a batch
 // reuses its client's producer id, and an earlier Oncegate process may have written the batches before it.
 
-// readState reads what the partition has stored of a batch's producer, and tells the core.
-func (s *Step) readState(kb *keyed.Batch, deadline time.Time) error {
-	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
-	defer cancel()
-	k := s.cfg.Keys
-	version, err := s.ask.Newest(kmsg.DescribeProducers)
-	if err != nil {
-		return err
-	}
-	if version < 0 {
-		s.noticeUnreadState(kb, nil)
-		k.NoteProducerState(kb, nil)
-		return nil
-	}
+// readState reads what the partition has stored of the batch's producer, and tells the core.
+func (j *job) readState() error {
+	k, kb := j.cfg.Keys, j.kb
 	var state *keys.ProducerState
-	err = s.ask.LogOf(kb.Index).Run(ctx, func(r *kafkalog.Reader) (err error) {
-		state, err = s.readProducer(ctx, r, kb)
+	err := j.w.Log().Run(j.ctx, func(r *kafkalog.Reader) (err error) {
+		state, err = j.readProducer(j.ctx, r, kb)
 		return err
 	})
 	var refusal sarama.KError
 	switch {
 	case err == nil:
-	case upstream.MayPass(err), errors.Is(err, keyed.ErrNoSchema), s.client.Ctx.Err() != nil:
-		return errors.Join(err, s.client.Ctx.Err())
+	case upstream.MayPass(err), errors.Is(err, keyed.ErrNoSchema), j.ctx.Err() != nil:
+		return errors.Join(err, j.ctx.Err())
 	case state == nil && !errors.As(err, &refusal):
 		return err
 	default:
-		s.noticeUnreadState(kb, err)
+		j.noticeUnreadState(kb, err)
 	}
 	k.NoteProducerState(kb, state)
 	return nil
@@ -115,7 +103,7 @@ func (s *Step) lastBatches(ctx context.Context, r *kafkalog.Reader, kb *keyed.Ba
 	for _, raw := range batches {
 		h, _ := wire.PeekBatch(raw)
 		b := keys.Logged{Epoch: h.ProducerEpoch, Next: sequence.Next(h.LastSequence()), Offset: h.BaseOffset}
-		got, err := s.cfg.Keys.ReadStored(ctx, raw, kb.Rule, &kb.Identity, s.flush)
+		got, err := s.cfg.Keys.ReadStored(ctx, raw, kb.Rule, &kb.Identity, func() {})
 		if errors.Is(err, keyed.ErrNoSchema) {
 			return nil, err
 		}
@@ -130,5 +118,5 @@ func (s *Step) lastBatches(ctx context.Context, r *kafkalog.Reader, kb *keyed.Ba
 
 func (s *Step) noticeUnreadState(kb *keyed.Batch, err error) {
 	s.client.Log().Debug("can't read what an idempotent producer has stored", zap.String("topic", kb.Topic), zap.Error(err))
-	s.report.noticeBatch(kb, stateUnreadable)
+	s.report.noticeRule(kb.Topic, stateUnreadable)
 }

@@ -26,9 +26,8 @@ type registryFailures struct {
 }
 
 // noticeNoSchema gives a notice that the ids of a batch can't be read because its schema is not available.
-func (rep *reporter) noticeNoSchema(part *wire.ProducePartition, err error) {
-	rep.noticeRule(part, ruleNeedsRegistry)
-	topic := rep.client.Topics.Name(part.Topic, part.TopicID)
+func (rep *reporter) noticeNoSchema(topic string, err error) {
+	rep.noticeRule(topic, ruleNeedsRegistry)
 	isFirst := rep.cfg.registry.logged.ForName(topic)
 	if isFirst {
 		rep.client.Log().Error("the Schema Registry gives no schema for a topic's messages", zap.String("topic", topic), zap.Error(err))
@@ -56,7 +55,7 @@ func (rep *reporter) readObservedIDs(part *wire.ProducePartition, decoded *recor
 	}
 	if err != nil {
 		rep.cfg.Stats.KeysUnchecked.Add(uint64(part.Batch.RecordCount))
-		rep.noticeNoSchema(part, err)
+		rep.noticeNoSchema(rep.topicOf(part), err)
 	}
 	return got, err == nil
 }

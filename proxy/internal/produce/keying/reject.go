@@ -1,16 +1,13 @@
 package keying
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
@@ -18,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/resolve"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
 // A rule may reject records. Oncegate then answers as a broker does for an invalid record: nothing of the batch is
@@ -25,42 +23,50 @@ import (
 
 // rejectMissing rejects a batch if one of its records has no id, and reports whether it did. A tombstone needs no
 // id.
-func (s *Step) rejectMissing(p *step.Request, kb *keyed.Batch, lacking []records.Lacking) bool {
+func (s *Step) rejectMissing(b *step.Batch, kb *keyed.Batch, lacking []records.Lacking) bool {
 	lacking = slices.DeleteFunc(slices.Clone(lacking), func(l records.Lacking) bool { return l.Tombstone })
 	if len(lacking) == 0 {
 		return false
 	}
-	s.report.countRejected(&s.view.Partitions[kb.Index], kb.Rule, 0, len(lacking))
-	s.reject(p, kb, len(lacking), func(n int) (int, string) {
+	s.report.countRejected(kb, 0, len(lacking))
+	b.RespondLocally(s.rejection(kb, len(lacking), func(n int) (int, string) {
 		return lacking[n].Record, "it has no id (missing=reject): " + lacking[n].Lack.String()
-	})
+	}))
 	return true
 }
 
-// rejectConflicts rejects a batch because of the conflicts that its verdict lists.
-func (s *Step) rejectConflicts(p *step.Request, kb *keyed.Batch) {
+// rejectConflicts rejects the parts that have the conflicts which the verdict lists, and gives the others back.
+//
+// A part may conflict only with an earlier one, which may be refused itself. So it waits for that one's result.
+func (j *job) rejectConflicts() {
+	k, kb := j.cfg.Keys, j.kb
 	conflicts := kb.Verdict.Refusal.Records
-	s.store.Release(s.client.Ctx, kb)
-	p.Stamps[kb.Index].ReleaseSlot()
-	s.report.countRejected(&s.view.Partitions[kb.Index], kb.Rule, len(conflicts), 0)
-	s.reject(p, kb, len(conflicts), func(n int) (int, string) {
-		return conflicts[n], "its id is known with another record key or value (conflict=reject)"
+	isAny := j.blame(func(sh share) *wire.PartitionResponse {
+		from, _ := slices.BinarySearch(conflicts, sh.first)
+		to, _ := slices.BinarySearch(conflicts, sh.end)
+		own := conflicts[from:to]
+		if len(own) == 0 || sh.first > 0 && !k.ConflictsWithStored(kb, sh.first, sh.end) {
+			return nil
+		}
+		a := j.rejection(kb, len(own), func(n int) (int, string) {
+			return own[n] - sh.first, "its id is known with another record key or value (conflict=reject)"
+		})
+		return &a
 	})
+	for n, sh := range j.shares() {
+		switch {
+		case sh.Outcome == core.NotStored:
+			j.report.countRejected(kb, len(sh.Response.Details.Partition.ErrorRecords), 0)
+		case !isAny && sh.first <= conflicts[0] && conflicts[0] < sh.end:
+			j.limit = n
+		}
+	}
+	j.store.Release(j.client.Ctx, kb)
 }
 
 var unreadableRejected = notices.Notice{
 	What:   "a batch is refused because it is too large to read or damaged, so its rule's reject option can't be applied",
 	Remedy: batchUnreadable.Remedy,
-}
-
-// rejectUnreadable rejects a batch whose records can't be checked.
-func (s *Step) rejectUnreadable(p *step.Request, kb *keyed.Batch, cause error) {
-	s.report.noticeRule(&s.view.Partitions[kb.Index], unreadableRejected)
-	resp := step.Failure(codeForUnreadable(cause))
-	if p.Acks0 {
-		resp.Details = rejectedByRule
-	}
-	p.Batches[kb.Index].RespondLocally(resp)
 }
 
 // codeForUnreadable returns the final error for records that can't be read.
@@ -75,53 +81,44 @@ func codeForUnreadable(cause error) int16 {
 // huge response.
 const maxExplained = 100
 
-// rejectedByRule marks the response to a batch with acks=0 that a rule has rejected.
-var rejectedByRule = new(wire.Details)
-
-// reject answers a batch with INVALID_RECORD for count records. reason returns the index of each record, and why it
-// is rejected. Produce versions before 8 have room only for the error code.
-func (s *Step) reject(p *step.Request, kb *keyed.Batch, count int, reason func(n int) (index int, why string)) {
+// rejection returns INVALID_RECORD for count records. reason returns the index of each record, and why it is
+// rejected. Produce versions before 8 have room only for the error code.
+func (s *Step) rejection(kb *keyed.Batch, count int, reason func(n int) (index int, why string)) wire.PartitionResponse {
 	first, why := reason(0)
 	isFirst := s.cfg.loggedRejected.ForName(kb.Topic)
 	if isFirst {
 		s.client.Log().Warn("a rule refuses messages; their whole batch gets INVALID_RECORD", zap.String("topic", kb.Topic), zap.Int("records", count), zap.String("why", why))
 	}
-	resp := step.Failure(wire.InvalidRecord)
-	if p.Acks0 {
-		resp.Details = rejectedByRule
-	} else {
-		details := kmsg.NewProduceResponseTopicPartition()
-		details.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("Oncegate has rejected %d of the batch's records, and stored none. Record %d: %s", count, first, why))
-		details.ErrorRecords = make([]kmsg.ProduceResponseTopicPartitionErrorRecord, count)
-		for n := range details.ErrorRecords {
-			index, why := reason(n)
-			details.ErrorRecords[n].RelativeOffset = int32(index)
-			if n < maxExplained {
-				details.ErrorRecords[n].ErrorMessage = kmsg.StringPtr("Oncegate has rejected this record: " + why)
-			}
+	details := kmsg.NewProduceResponseTopicPartition()
+	details.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("Oncegate has rejected %d of the batch's records, and stored none. Record %d: %s", count, first, why))
+	details.ErrorRecords = make([]kmsg.ProduceResponseTopicPartitionErrorRecord, count)
+	for n := range details.ErrorRecords {
+		index, why := reason(n)
+		details.ErrorRecords[n].RelativeOffset = int32(index)
+		if n < maxExplained {
+			details.ErrorRecords[n].ErrorMessage = kmsg.StringPtr("Oncegate has rejected this record: " + why)
 		}
-		resp.Details = &wire.Details{Partition: &details}
 	}
-	p.Batches[kb.Index].RespondLocally(resp)
+	resp := step.Failure(wire.InvalidRecord)
+	resp.Details = &wire.Details{Partition: &details}
+	return resp
 }
 
-// checkPendingConflicts checks the slots of the pending ids with which a batch conflicts. Such a slot may be closed,
+// checkPendingConflicts checks the slots of the pending ids with which the batch conflicts. Such a slot may be closed,
 // or hold other records, and then there is no conflict. checkPendingConflicts reports whether it has learnt
-// something, so that the batch needs a new verdict. It checks each slot once, and adds it to checked.
-func (s *Step) checkPendingConflicts(kb *keyed.Batch, checked *[]keys.Slot, deadline time.Time) (needsVerdict bool, err error) {
-	ctx, cancel := context.WithDeadline(s.client.Ctx, deadline)
-	defer cancel()
+// something, so that the batch needs a new verdict. It checks each slot once.
+func (j *job) checkPendingConflicts() (needsVerdict bool, err error) {
+	kb := j.kb
 	defer func() { kb.Verdict.Claim = nil }()
 	for _, c := range kb.Verdict.Refusal.Pending {
-		if slices.Contains(*checked, c.Slot) || slices.Contains(kb.UnusedSlots, c.Slot) {
+		if slices.Contains(j.checked, c.Slot) || slices.Contains(kb.UnusedSlots, c.Slot) {
 			continue
 		}
-		*checked = append(*checked, c.Slot)
+		j.checked = append(j.checked, c.Slot)
 		kb.Verdict.Claim = c
-		s.conn.Flush()
-		needsVerdict, err = s.readConflictingSlot(ctx, kb)
+		needsVerdict, err = j.readConflictingSlot()
 		if needsVerdict || err != nil {
-			kb.LookedUp = !s.store.IsShared() || kb.CanSkipLookup() || kb.Table.Refuses(kb.Records) != nil
+			kb.LookedUp = !j.store.IsShared() || kb.CanSkipLookup() || kb.Table.Refuses(kb.Records) != nil
 			return needsVerdict, err
 		}
 	}
@@ -129,8 +126,8 @@ func (s *Step) checkPendingConflicts(kb *keyed.Batch, checked *[]keys.Slot, dead
 }
 
 // readConflictingSlot reads the slot of the verdict's claim, and reports whether it is now known what the slot holds.
-func (s *Step) readConflictingSlot(ctx context.Context, kb *keyed.Batch) (settled bool, err error) {
-	closed, err := s.store.CloseSlot(ctx, kb)
+func (j *job) readConflictingSlot() (settled bool, err error) {
+	closed, err := j.store.CloseSlot(j.ctx, j.kb)
 	if err != nil {
 		return false, err
 	}
@@ -138,9 +135,14 @@ func (s *Step) readConflictingSlot(ctx context.Context, kb *keyed.Batch) (settle
 	if closed {
 		goal = resolver.ReadClosed
 	}
-	res := resolve.Run(ctx, s.jobFor(kb, kb.Verdict.Claim.Slot, goal))
+	to, finish, err := j.writerFor(j.kb.Verdict.Claim.Slot)
+	if err != nil {
+		return false, err
+	}
+	defer finish()
+	res := resolve.Run(to.Context(), j.taskFor(to, goal))
 	if res.Outcome == resolver.Unknown && !closed { // the other content may still be stored, also if the log can't be read
 		return false, nil
 	}
-	return true, s.noteSlot(ctx, kb, &res)
+	return true, j.noteSlot(&res)
 }

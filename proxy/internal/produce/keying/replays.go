@@ -4,7 +4,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/replay"
@@ -86,11 +85,4 @@ func (m *markSet) checkAndAdd(mark uint64) bool {
 	seenBefore := m.marks.Has(mark)
 	m.marks.Put(mark, struct{}{})
 	return seenBefore
-}
-
-// wouldOvertakeRecordWithoutID reports whether a batch's verdict would write records ahead of an earlier record that
-// has no id. That can happen only if slots can't be read.
-func wouldOvertakeRecordWithoutID(kb *keyed.Batch) bool {
-	v := &kb.Verdict
-	return !v.Last && slices.ContainsFunc(kb.Records[:v.Write[0]], func(r keys.Record) bool { return r.Key == keys.Key{} })
 }

@@ -4,14 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/sequence"
-	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/roster"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // If ids are kept only in memory, an idempotent producer's records are written under the client's producer id. So
@@ -36,41 +31,26 @@ var (
 	}
 )
 
-// reusesProducerID reports whether a batch with this header is written under its client's producer id, if possible.
-func (c *Config) reusesProducerID(h *wire.BatchHeader) bool {
-	return h.ProducerID >= 0 && h.BaseSequence >= 0 && c.Keys.AreVolatile() && !c.Dialer.Emulates()
-}
-
-// clientSlot returns the slot that the client's producer id, epoch and sequence number name.
-func (s *Step) clientSlot(kb *keyed.Batch, st *step.Stamp) (keys.Slot, error) {
-	producer := kb.Producer
-	st.Place.Topic, st.Place.Partition = producer.Topic, producer.Partition
-	from, err := s.logEndOf(kb.Topic, topics.Partition{Topic: producer.Topic, Index: producer.Partition})
-	return keys.Slot{Topic: kb.TopicID, Partition: producer.Partition, ProducerID: producer.ID, Epoch: kb.Epoch, First: kb.BaseSequence, From: from}, err
+// reusesProducerID reports whether a batch is written under its client's producer id, if possible.
+func (c *Config) reusesProducerID(kb *keyed.Batch) bool {
+	return kb.Producer.ID >= 0 && kb.BaseSequence >= 0 && c.Keys.AreVolatile() && !c.Dialer.Emulates()
 }
 
 // noticeSequenceLag gives notices if a batch's verdict makes the broker's sequence numbers lag behind the producer's.
 func (rep *reporter) noticeSequenceLag(kb *keyed.Batch) {
 	v := &kb.Verdict
-	if v.Claim == nil || v.Claim != kb.NewClaim || !rep.cfg.reusesProducerID(&rep.view.Partitions[kb.Index].Batch) {
+	if v.Claim == nil || v.Claim != kb.NewClaim || !rep.cfg.reusesProducerID(kb) {
 		return
 	}
 	slot := v.Claim.Slot
 	if slot.ProducerID == kb.Producer.ID && sequence.Add(slot.First, int32(len(v.Write))) == sequence.Next(kb.LastSequence) {
 		return
 	}
-	rep.noticeBatch(kb, producerNeedsRule)
+	rep.noticeRule(kb.Topic, producerNeedsRule)
 	if slices.ContainsFunc(v.Write, func(i int) bool { return kb.Records[i].Mark != kb.Records[i].Key[0] }) {
-		rep.noticeBatch(kb, sequencesLag)
+		rep.noticeRule(kb.Topic, sequencesLag)
 	}
 	if kb.Rule.EndsOnTime() && time.Since(time.UnixMilli(kb.OldestTimestamp)) > rep.cfg.Keys.WindowOf(kb.Rule) { // see lastBatches
-		rep.noticeBatch(kb, timestampsTooOld)
+		rep.noticeRule(kb.Topic, timestampsTooOld)
 	}
-}
-
-// showOnStatusPage puts a batch on the status page that was stored under its client's producer id. The page finds other
-// batches through Oncegate's producer ids.
-func (rep *reporter) showOnStatusPage(kb *keyed.Batch) {
-	at := roster.Line{Owner: rep.client.Owner(), Topic: kb.Producer.Topic, Partition: kb.Producer.Partition, How: roster.ByKey}
-	rep.cfg.Departed.Note(at, roster.Entry{Stored: 1, Used: rep.cfg.Clock.At(rep.cfg.Clock.Seconds())})
 }

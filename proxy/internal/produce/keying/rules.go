@@ -2,10 +2,11 @@ package keying
 
 import (
 	"sync"
+	"time"
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/joinplan"
+	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/sequence"
@@ -13,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/windows"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
 )
 
 // The rules can change while an idempotent producer writes. Its next batch gets the new rule, with three exceptions:
@@ -94,7 +96,6 @@ func (rc *ruleChooser) topicRule(name []byte, id [16]byte) *keyed.Rule {
 // choice is the rule for a batch, and the reason for it.
 type choice struct {
 	rule               *keyed.Rule // nil unless it is enforced
-	isRetry            bool        // the batch was sent before, and the topic's rule has changed since
 	producerWasStamped bool        // Oncegate has stamped the producer's last batch
 	beginsStamping     bool        // Oncegate would begin to stamp with this batch; see prepareStamping
 }
@@ -113,7 +114,7 @@ func (rc *ruleChooser) chooseRule(part *wire.ProducePartition, current *keyed.Ru
 	spans := rc.cfg.history.of(producer)
 	for _, earlier := range spans {
 		if earlier.covers(h) {
-			return choice{rule: earlier.rule, isRetry: earlier.rule != current, producerWasStamped: earlier.stamped}
+			return choice{rule: earlier.rule, producerWasStamped: earlier.stamped}
 		}
 	}
 	newest := spans[1]
@@ -129,22 +130,16 @@ func (rc *ruleChooser) chooseRule(part *wire.ProducePartition, current *keyed.Ru
 	return choice{rule: current, producerWasStamped: newest.stamped, beginsStamping: !newest.stamped && current != nil && current != newest.rule}
 }
 
-// ruleFor returns the rule for batch i of the current request. Unlike chooseRule, it may wait, or split a joined
-// batch.
-func (s *Step) ruleFor(p *step.Request, i int) (choice, error) {
-	part := &s.view.Partitions[i]
+// ruleFor returns the rule for a batch of the current request. Unlike chooseRule, it may wait.
+func (s *Step) ruleFor(part *wire.ProducePartition) (choice, error) {
 	c := s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID))
-	if c.isRetry && p.Group != nil { // the later parts of the joined batch may be new
-		p.Postpone(i, joinplan.Split)
-		return choice{}, nil
-	}
 	if !c.beginsStamping {
 		return c, nil
 	}
 	mayStamp, err := s.prepareStamping(part)
 	if !mayStamp {
 		c.rule = nil
-		s.report.countNoID(p, i, int(part.Batch.RecordCount))
+		s.cfg.Stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
 	}
 	return c, err
 }
@@ -153,11 +148,8 @@ func (s *Step) ruleFor(p *step.Request, i int) (choice, error) {
 // numbers. Stamping may begin if all batches before this one are stored.
 func (s *Step) prepareStamping(part *wire.ProducePartition) (mayStamp bool, err error) {
 	window := windowOf(s.rules.producerOf(part))
-	isEarlier := func(p *step.Request, i int) bool {
-		return p.Batches[i].Disposition == step.Tracked && p.Batches[i].Tracked.Key == *window
-	}
-	for s.hasQueued(isEarlier) {
-		if err := s.pids.AwaitResponse(); err != nil {
+	for pause := time.Millisecond; s.hasTracked(window); pause = writer.NextPause(pause) {
+		if err := s.client.Conn.Wait(nil, time.After(pause)); s.client.Ctx.Err() != nil {
 			return false, err
 		}
 	}
@@ -172,15 +164,30 @@ func (s *Step) prepareStamping(part *wire.ProducePartition) (mayStamp bool, err 
 	return leavesNoGap, nil
 }
 
-// noteRule records the rule of batch i in the history. rule is nil unless it is enforced.
-func (rc *ruleChooser) noteRule(p *step.Request, i int, rule *keyed.Rule) {
-	part, b := &rc.view.Partitions[i], &p.Batches[i]
+// hasTracked reports whether a batch of a window is in flight on this connection.
+func (s *Step) hasTracked(window *dedup.Key) bool {
+	conn := s.client.Conn
+	conn.Lock()
+	defer conn.Unlock()
+	for n := 0; conn.Queued(n) != nil; n++ {
+		p := conn.Queued(n)
+		for i := range p.Batches {
+			if b := &p.Batches[i]; p.IsForwarded() && b.Tracked.Link != 0 && b.Tracked.Key == *window {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// noteRule records the rule of a batch in the history. rule is nil unless it is enforced.
+func (rc *ruleChooser) noteRule(part *wire.ProducePartition, b *step.Batch, rule *keyed.Rule) {
+	isLocal := b.Disposition == step.Local
 	switch {
 	case !isIdempotent(part):
-	case p.Group != nil && (b.Disposition == step.Untracked || p.Group.Joined[i].Action != joinplan.Respond): // the parts are decided again
-	case b.Disposition == step.Local && meaningOf(b.Response.ErrorCode, 0, false).Final(): // the batch's sequence numbers may be used again
+	case isLocal && produceerr.OfCode(b.Response.ErrorCode).Final(): // the batch's sequence numbers may be used again
 	default:
-		rc.cfg.history.add(rc.producerOf(part), &part.Batch, rule, b.Disposition != step.Untracked)
+		rc.cfg.history.add(rc.producerOf(part), &part.Batch, rule, isLocal || b.Rule != nil)
 	}
 }
 

@@ -7,13 +7,9 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/sequence"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/resolve"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -102,8 +98,8 @@ func (rep *reporter) noteCountedAt(topic string, part *wire.ProducePartition, of
 }
 
 // countTurn counts the records that fillSlot has written, if their slot holds them. The batch's next verdict will
-// see them as repeats.
-func (rep *reporter) countTurn(kb *keyed.Batch) {
+// see them as repeats. foundFull says that the slot was full before.
+func (rep *reporter) countTurn(kb *keyed.Batch, foundFull bool) {
 	stored := rep.cfg.Keys.StoredRecords(kb)
 	inSlot := slices.DeleteFunc(slices.Clone(kb.Verdict.Write), func(i int) bool { return stored == nil || !stored[i] })
 	if kb.Counted == nil {
@@ -115,7 +111,7 @@ func (rep *reporter) countTurn(kb *keyed.Batch) {
 		kb.Counted[i] = true
 		t.stored(i, kb.WithoutID)
 	}
-	rep.countRefilled(kb, t.Stored)
+	rep.countRefilled(kb, t.Stored, foundFull)
 	rep.add(&t)
 }
 
@@ -160,10 +156,10 @@ func (rep *reporter) countWithoutIDs(part *wire.ProducePartition, rule *keyed.Ru
 }
 
 // countRejected counts the records because of which a batch got INVALID_RECORD.
-func (rep *reporter) countRejected(part *wire.ProducePartition, rule *keyed.Rule, conflicts, missing int) {
+func (rep *reporter) countRejected(kb *keyed.Batch, conflicts, missing int) {
 	rep.cfg.Stats.KeysRejected.Add(uint64(conflicts + missing))
 	rep.add(&tally{
-		rule: rule, topic: rep.topicOf(part),
+		rule: kb.Rule, topic: kb.Topic,
 		Tally: stats.Tally{Rejected: uint64(conflicts + missing), Conflicts: uint64(conflicts)},
 	})
 }
@@ -184,30 +180,23 @@ func (rep *reporter) countRepeats(kb *keyed.Batch, repeats, conflicts uint64) {
 // countRefilled counts the records that the turn has found in an older slot, or has written into it. They are
 // repeats if the slot was full before. But an idempotent producer may have sent them with the same sequence numbers,
 // so its records count as unsure.
-func (rep *reporter) countRefilled(kb *keyed.Batch, records uint64) {
+func (rep *reporter) countRefilled(kb *keyed.Batch, records uint64, foundFull bool) {
 	switch {
 	case kb.Verdict.Claim.Slot == kb.NewSlot:
-	case rep.foundFull && kb.Producer.ID < 0:
+	case foundFull && kb.Producer.ID < 0:
 		rep.client.CountStopped(&rep.client.Counts().ByID, records)
 	default:
 		rep.client.Counts().Unsure.Add(records)
 	}
 }
 
-// noteFill records the result of fillSlot for countRefilled.
-func (rep *reporter) noteFill(kb *keyed.Batch, res *resolve.Result) {
-	rep.foundFull = rep.slotWasFull(kb, res)
-}
-
-// slotWasFull reports whether the slot of a batch's verdict was full before the batch tried to fill it.
-func (rep *reporter) slotWasFull(kb *keyed.Batch, res *resolve.Result) bool {
-	if res.Appended.Response == nil || res.Appended.Partition().ErrorCode != wire.None {
-		return res.Outcome == resolver.Holds || res.Outcome == resolver.Stored
+// countWritten counts the records that the last turn has written. If the writer has sent them more than once, they
+// are counted with its parts.
+func (rep *reporter) countWritten(kb *keyed.Batch, resent, foundFull bool) {
+	records := uint64(len(kb.Verdict.Write))
+	if !resent && kb.Verdict.Claim != kb.NewClaim {
+		rep.countRefilled(kb, records, foundFull)
 	}
-	resp := res.Appended.Partition()
-	success := step.Success{Version: res.Appended.Response.Version, LogAppendTime: resp.LogAppendTime, LogStart: resp.LogStartOffset}
-	at := topics.Partition{Topic: kb.Producer.Topic, Index: kb.Verdict.Claim.Slot.Partition}
-	return rep.client.HadBatch(at, success, rep.view.Partitions[kb.Index].Batch.MaxTimestamp)
 }
 
 // noteSequences remembers the client's sequence numbers of a batch. It returns how many of its records were
@@ -221,12 +210,8 @@ func (rep *reporter) noteSequences(kb *keyed.Batch) (retried uint64) {
 		epoch int16
 		first int32
 	}
-	parts := kb.Parts
-	if parts == nil {
-		parts = []int32{int32(len(kb.Records))}
-	}
 	at := clientSequence{kb.Producer, kb.Epoch, kb.BaseSequence}
-	for _, n := range parts {
+	for _, n := range kb.Parts {
 		added := rep.cfg.acknowledgedBatches.Add(maphash.Comparable(countSeed, at), 1)
 		if added == 0 {
 			retried += uint64(n)

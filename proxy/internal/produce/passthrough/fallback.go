@@ -67,7 +67,7 @@ func (f *Fallback) Run(ctx context.Context, l *Login, kb *keyed.Batch, why resol
 	canFence := why == resolver.Unreadable && slot.Partition == kb.Producer.Partition
 	switch {
 	case f.NeedsLookup, ctx.Err() != nil:
-	case canFence && l.keys.MayGetOldValue(kb, l.view.RecordsOf(kb.Index)):
+	case canFence && l.keys.MayGetOldValue(kb, kb.Raw):
 		f.toFence = slot
 	default:
 		f.Abandon(l, kb, why)
@@ -127,7 +127,7 @@ func (f *Fallback) Abandon(l *Login, kb *keyed.Batch, why resolver.Why) {
 	// A shared store returns the slot again if the next claim overtakes the update that frees its ids.
 	isCounted := l.store.IsShared() && slices.Contains(f.abandoned, slot)
 	n := l.store.Abandon(kb)
-	l.keys.NoteUnresolved(kb, l.view.RecordsOf(kb.Index))
+	l.keys.NoteUnresolved(kb, kb.Raw)
 	if n > 0 && !isCounted {
 		f.abandoned = append(f.abandoned, slot)
 		l.client.Common.Stats.KeysUnchecked.Add(uint64(n))

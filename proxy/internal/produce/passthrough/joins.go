@@ -21,30 +21,26 @@ func (l *Login) joinClassOf(part *wire.ProducePartition) joinClass {
 	return joinClass{l.client.Topics.Known(part.Topic, part.TopicID), part.Batch.ProducerID >= 0}
 }
 
-// CheckJoin finds out whether batch i may be joined from several of the client's batches. It may ask the broker, and
-// give a notice. CheckRights must be called first. For hasBacklog, see step.Group. reusesProducerID
-// says whether the batch is written under the client's producer id.
+// CheckJoin finds out whether a batch may be joined to an earlier one. It may ask the broker, and give a notice.
+// CheckRights must be called first. reusesProducerID says whether the batch is written under the client's producer id.
+// The broker is asked only if mayWait reports that batches may have to wait for each other.
 //
 // Only the log shows whether a part of a joined batch is stored. So if the user may not read, each batch gets its
-// own slot. There are two exceptions. A client with acks=0
-// never retries. And a client without a producer id could fall further and further behind. So its backlog is joined,
-// and a lost response then causes duplicates, as with Kafka alone.
-func (l *Login) CheckJoin(i int, hasBacklog, reusesProducerID bool) (may bool, err error) {
-	part := &l.view.Partitions[i]
+// own slot. But a client with acks=0 never retries.
+func (l *Login) CheckJoin(part *wire.ProducePartition, reusesProducerID bool, mayWait func() bool) (may bool, err error) {
 	needsRead := l.IsPassthrough() || reusesProducerID || l.ask.LacksRead(part)
-	isBacklog := part.Batch.ProducerID < 0 && hasBacklog
-	if !needsRead || l.view.Acks == 0 || isBacklog {
+	if !needsRead || l.view.Acks == 0 {
 		return true, nil
 	}
 	class := l.joinClassOf(part)
 	may, known := l.joins[class]
-	if known {
+	if known || !mayWait() {
 		return may, nil
 	}
 	if reusesProducerID {
 		may, known, err = l.askMayDescribe(part)
 	} else {
-		may, known, err = l.askMayRead(i)
+		may, known, err = l.askMayRead(part)
 	}
 	if !known {
 		return false, err
@@ -62,14 +58,13 @@ func (l *Login) CheckJoin(i int, hasBacklog, reusesProducerID bool) (may bool, e
 	return may, nil
 }
 
-// askMayRead asks whether the client's user may read the topic of batch i. known is false after an error.
-func (l *Login) askMayRead(i int) (may, known bool, err error) {
-	may, known = l.ask.ListsRead(i)
-	if known {
+// askMayRead asks whether the client's user may read the topic of a batch. known is false after an error.
+func (l *Login) askMayRead(part *wire.ProducePartition) (may, known bool, err error) {
+	if may := l.ask.ListsRead(part); may || l.ask.LacksRead(part) {
 		return may, true, nil
 	}
 	const afterTheEnd = math.MaxInt64
-	may, err = l.ask.LogOf(i).MayRead(l.client.Ctx, afterTheEnd)
+	may, err = l.ask.LogOf(part).MayRead(l.client.Ctx, afterTheEnd)
 	return may, err == nil, err
 }
 
@@ -93,13 +88,4 @@ func (l *Login) askMayDescribe(part *wire.ProducePartition) (may, known bool, er
 	}
 	code := topics[0].Partitions[0].ErrorCode
 	return code == wire.None, produceerr.OfCode(code).Retry == produceerr.Never, nil
-}
-
-// KeepsApart reports whether CheckJoin would refuse a batch, no matter how many batches wait.
-func (l *Login) KeepsApart(part *wire.ProducePartition) bool {
-	if l.joins == nil || part.Batch.ProducerID < 0 {
-		return false
-	}
-	may, known := l.joins[l.joinClassOf(part)]
-	return known && !may
 }

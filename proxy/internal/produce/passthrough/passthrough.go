@@ -45,24 +45,18 @@ func (l *Login) Init(k *keyed.Keys, client *step.Client, view *step.View, broker
 // IsPassthrough reports whether the client logs in to the broker itself.
 func (l *Login) IsPassthrough() bool { return l.client.SASLPassthrough.Load() }
 
-// CheckRights returns these errors if a rule can't be applied.
-var (
-	ErrNoLogin    = errors.New("the client has not logged in, so the broker will end its connection")
-	ErrNoTopicIDs = errors.New("the brokers give topics no ids")
-)
+// ErrNoTopicIDs says that a rule can't be applied.
+var ErrNoTopicIDs = errors.New("the brokers give topics no ids")
 
 var noRebuild = notices.Notice{
 	What:   "IDEMPOTENCY_REBUILD has no effect: clients log in to the brokers themselves, so Oncegate can't read lost ids from the topics",
 	Remedy: "keep the ids in STATE_DIR or IDEMPOTENCY_STORE, and remove the setting; or give Oncegate a user (UPSTREAM_SASL_MECHANISM)",
 }
 
-// CheckRights must succeed before the ids of batch i are looked up. So a client that may not write learns nothing about
+// CheckRights must succeed before the ids of a batch are looked up. So a client that may not write learns nothing about
 // them, and claims none. The error for such a client is an ask.Refusal.
-func (l *Login) CheckRights(i int) error {
+func (l *Login) CheckRights(part *wire.ProducePartition) error {
 	if !l.IsPassthrough() {
-		if l.view.Acks == 0 && l.client.Common.Cluster.Guarded() { // with acks, the broker has ended the connection by now
-			return ErrNoLogin
-		}
 		return nil
 	}
 	if l.keys.Rebuild {
@@ -71,7 +65,7 @@ func (l *Login) CheckRights(i int) error {
 	if l.noTopicIDs {
 		return ErrNoTopicIDs
 	}
-	err := l.ask.MayWrite(i)
+	err := l.ask.MayWrite(part)
 	if errors.Is(err, ask.ErrUnstampable) {
 		l.noTopicIDs = true
 		return ErrNoTopicIDs

@@ -35,28 +35,26 @@ func logIn(t *testing.T, rights int32, batch []byte) *Login {
 	c.Read(batch)
 	l := new(Login)
 	l.Init(nil, c.Client, &c.View, &c.Ask)
+	c.Ask.ConfirmTopics()
 	return l
 }
 
 // Only the log shows whether a part of a joined batch is stored.
 func TestJoiningNeedsTheRightToRead(t *testing.T) {
 	for name, c := range map[string]struct {
-		rights           int32
-		batch            []byte
-		backlog          bool
-		joins, keptApart bool
+		rights int32
+		batch  []byte
+		joins  bool
 	}{
-		"with READ":                       {readWrite, Sequenced(7, 0, "a"), false, true, false},
-		"without READ":                    {writeOnly, Plain("a"), false, false, false},
-		"a backlog without a producer id": {writeOnly, Plain("a"), true, true, false},
-		"a backlog with a producer id":    {writeOnly, Sequenced(7, 0, "a"), true, false, true},
+		"with READ":                        {readWrite, Sequenced(7, 0, "a"), true},
+		"without READ":                     {writeOnly, Plain("a"), false},
+		"without READ, with a producer id": {writeOnly, Sequenced(7, 0, "a"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := logIn(t, c.rights, c.batch)
-			joins, err := l.CheckJoin(0, c.backlog, false)
+			joins, err := l.CheckJoin(&l.view.Partitions[0], false, func() bool { return true })
 			Expect(t, "error", err, nil)
 			Expect(t, "joined", joins, c.joins)
-			Expect(t, "always kept apart", l.KeepsApart(&l.view.Partitions[0]), c.keptApart)
 			Expect(t, "the user is told", len(l.client.Common.Notices.All()) > 0, !c.joins)
 		})
 	}
@@ -79,7 +77,7 @@ func TestJoiningNeedsReadForOncegatesUser(t *testing.T) {
 		l := logIn(t, rights, Sequenced(7, 0, "a"))
 		l.client.SASLPassthrough.Store(false)
 		l.store = k.KeyStore()
-		joins, err := l.CheckJoin(0, false, false)
+		joins, err := l.CheckJoin(&l.view.Partitions[0], false, func() bool { return true })
 		Expect(t, "error", err, nil)
 		Expect(t, "joined", joins, want)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -32,7 +33,7 @@ func (s *Step) AskAhead(p *step.Request, all bool) {
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
 		at := topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}
-		if s.ask.IsConfirmed(at.Topic) && !all || !s.stampable(p, i) || !s.MayBeRetry(part) {
+		if s.ask.IsConfirmed(at.Topic) && !all || !s.wants(p, i) || !s.mayBeRetry(part) {
 			continue
 		}
 		partitions = append(partitions, at)
@@ -45,6 +46,12 @@ func (s *Step) AskAhead(p *step.Request, all bool) {
 	if partitions != nil && p.Version >= step.WithLogStart {
 		s.logStarts = s.ask.LogStartsOnce(partitions)
 	}
+}
+
+// mayBeRetry reports whether a batch has no producer id, and its client has open copies in its partition.
+func (s *Step) mayBeRetry(part *wire.ProducePartition) bool {
+	at := stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index}
+	return part.Batch.ProducerID < 0 && s.cfg.Receipts.MayHaveRetries(at)
 }
 
 func hasRecordKey(records []stamp.Record) bool {

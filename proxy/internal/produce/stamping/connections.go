@@ -102,7 +102,7 @@ func (s *Step) checkForDisconnects(p *step.Request, isNewWriter bool) {
 func (s *Step) formerBrokers(p *step.Request) (all []otherBroker) {
 	for i := range p.Stamps {
 		at := p.Stamps[i].Place
-		if !p.Stamps[i].IsStampable() {
+		if !p.Stamps[i].IsForWriter() {
 			continue
 		}
 		for _, link := range s.identity.Moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.client.Endpoint) {

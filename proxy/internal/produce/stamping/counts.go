@@ -11,10 +11,10 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/writer"
 )
 
-// maxComparedRounds is how many of a connection's first requests are compared with the open copies of other
+// maxCompared is how many of a connection's first requests are compared with the open copies of other
 // clients. A producer that is created for a retry sends that retry at once. Comparing all requests would let
 // one client slow down the others.
-const maxComparedRounds = 16
+const maxCompared = 16
 
 // noticeRetries tells the user if batch i is stored as new, but looks like a retry. Usually no copy is open.
 // Then it only reads a flag.
@@ -23,7 +23,7 @@ func (s *Step) noticeRetries(st *step.Stamp, i int) {
 		return
 	}
 	watch, part := retries.Of(s.cfg.Receipts), &s.view.Partitions[i]
-	isNew := s.client.Round.Load() <= maxComparedRounds
+	isNew := s.client.Produced <= maxCompared
 	mustCompare := watch.Wants(st.Place, int(part.Batch.RecordCount), isNew)
 	if !mustCompare {
 		return

@@ -31,7 +31,7 @@ func (s *Step) finishDoubts(p *step.Request) error {
 	s.lastChain.unsure = s.cfg.Receipts.StillOpen(s.lastChain.unsure)
 	s.lastChain.found = nil
 	for i := range p.Batches {
-		if !s.stampable(p, i) {
+		if !isForWriter(p, i) {
 			continue
 		}
 		isFinishing, err := s.takeChain(p, i)

@@ -2,9 +2,10 @@ package stamping
 
 import (
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
 )
 
 // On a topic with a rule, package keying gets the records that remain after LeaveOutRetries, and chooses their
@@ -15,25 +16,54 @@ import (
 // batch in it. So the copy gets the state Taken: its retry reads the slot, and never writes into it. For the
 // same reason the copy is not in the journal, since the next process would write it again.
 
-// FollowKeyed completes the decisions that package keying has made on p.
-func (s *Step) FollowKeyed(p *step.Request) {
+// InSlot implements keying.Receipts.
+func (s *Step) InSlot(part *writer.Part, written []byte) {
+	var digests []stamp.Record
+	if written != nil {
+		digests, _ = s.cfg.Receipts.Digest(written) // nil if it can't be read
+	}
+	p := part.Request
+	st := &p.Stamps[part.Index]
 	s.conn.Lock()
 	defer s.conn.Unlock()
+	if !s.cfg.Stamp {
+		return
+	}
+	st.Slot, st.Sent, st.InSlot = stamp.Slot(part.Stamp), true, true
+	st.State, st.Offset = stamp.Taken, step.UnknownOffset
+	st.Location = receipts.Location{Before: part.Before, Near: part.Near}
+	if digests != nil {
+		st.Records = digests
+	}
+	if s.client.MissesRecorded.Load() { // nobody waits for this connection's lock any more
+		s.ReadMissed(s.missOne(p, part.Index))
+	}
+}
+
+// OutOfSlot implements keying.Receipts.
+func (s *Step) OutOfSlot(part *writer.Part) {
+	st := &part.Request.Stamps[part.Index]
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if st.InSlot {
+		s.cfg.Receipts.Unstamped(&st.Batch)
+		st.InSlot, st.Records = false, nil
+	}
+}
+
+// FollowRules undoes the decisions on the batches of p that package keying has refused, or has not taken after all.
+func (s *Step) FollowRules(p *step.Request) {
 	for i := range p.Stamps {
 		b, st := &p.Batches[i], &p.Stamps[i]
 		switch {
-		case !st.IsStampable(): // this step has not seen the batch
-		case b.Disposition == step.Keyed:
-			st.Records, st.State, st.Offset = nil, stamp.Taken, step.UnknownOffset
-			st.Sent = st.WritesValueWithoutID()
-		case b.Disposition != step.Local: // keying has left the batch to the later steps
-		case b.Response.ErrorCode != wire.None && b.Shortened:
+		case !st.IsForWriter():
+		case b.Disposition == step.Local && b.Response.ErrorCode != wire.None:
+			s.conn.Lock()
 			renumberRecordErrors(b.Response.Details, st.Claims)
 			s.unstamp(st)
-		case b.Response.ErrorCode != wire.None, st.Claims == nil:
-			s.unstamp(st)
-		case b.Shortened:
-			s.respondShortened(p, i, b.Response.BaseOffset)
+			s.conn.Unlock()
+		case b.Disposition == step.Untracked && !b.Shortened && !s.wants(p, i):
+			s.leaveUnstamped(p, i)
 		}
 	}
 }
@@ -46,57 +76,4 @@ func renumberRecordErrors(d *wire.Details, claims []stamp.Claim) {
 	}
 	remaining := step.IndexesOf(claims, false)
 	*d.Partition = *wire.Refused(*d.Partition, remaining).Details.Partition
-}
-
-// SettleKeyed records the broker's response for a batch that package keying has just settled.
-func (s *Step) SettleKeyed(p *step.Request, i int, m produceerr.Meaning) {
-	b, st := &p.Batches[i], &p.Stamps[i]
-	if !st.IsStampable() {
-		return
-	}
-	if m.Outcome != produceerr.Stored {
-		s.conn.Lock()
-		if st.Sent && m.Outcome == produceerr.Refused {
-			s.cfg.Receipts.Refused(&st.Batch)
-		}
-		if !p.Resent {
-			// The only write has been answered. Give Step.search the slot's lowest possible offset, so that it
-			// won't wait for a write in flight.
-			st.Offset = st.Keyed.Verdict.Claim.Slot.From
-		}
-		missed := s.missOne(p, i)
-		s.conn.Unlock()
-		s.ReadMissed(missed)
-		return
-	}
-	s.acknowledge(st, m.Offset, func() []byte {
-		if err := s.sent.ReadOnce(p.Frame); err != nil {
-			return nil
-		}
-		return s.sent.RecordsOf(i)
-	})
-	s.conn.Lock()
-	defer s.conn.Unlock()
-	if st.Sent {
-		s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Stored, m.Offset)
-	}
-	if b.Shortened && b.HasLocalResponse {
-		s.respondShortened(p, i, b.Response.BaseOffset)
-	} else if b.Shortened {
-		s.respondShortened(p, i, m.Offset)
-	}
-}
-
-// respondShortened sets the success for batch i, from which retries were left out. restOffset is the offset of
-// the first record that was not left out. The caller holds the connection's lock.
-func (s *Step) respondShortened(p *step.Request, i int, restOffset int64) {
-	b, claims := &p.Batches[i], p.Stamps[i].Claims
-	b.ReplaceResponse(wire.None)
-	if claims == nil { // the client has gone
-		return
-	}
-	b.Response.BaseOffset = s.offsetOf(claims, restOffset)
-	if p.Group != nil {
-		s.setPartOffsets(p.Group.Joined[i], claims, restOffset)
-	}
 }

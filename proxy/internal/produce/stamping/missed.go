@@ -2,7 +2,6 @@ package stamping
 
 import (
 	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 )
@@ -16,7 +15,6 @@ type Missed []openedCopy
 type openedCopy struct {
 	receipts.Unread
 	batch []byte
-	skip  int          // how many of the batch's first records are not part of the copy
 	chunk *frame.Chunk // the memory in which batch lies; nil for none
 }
 
@@ -31,20 +29,19 @@ func (s *Step) Miss(p *step.Request, all Missed) Missed {
 
 // missOne does the work of Miss for batch i.
 func (s *Step) missOne(p *step.Request, i int) Missed {
-	delivered := s.dropDelivered(p, i)
 	u, isNew := s.cfg.Receipts.Missed(&p.Stamps[i].Batch)
 	if !isNew {
 		return nil
 	}
 	s.cfg.Stats.Doubts.Add(1)
 	s.noteOpened(p.Stamps[i].Copy)
-	if st := &p.Stamps[i]; st.Keyed != nil {
+	st := &p.Stamps[i]
+	if st.InSlot {
 		// No broker has said that the slot is filled, so the first search that finds nothing is final.
 		// Count all allowed searches as used.
 		st.Copy.Searches = receipts.MaxSearches
-	} else if delivered == 0 {
-		s.cfg.Receipts.SetLocation(st.Copy, st.Location)
 	}
+	s.cfg.Receipts.SetLocation(st.Copy, st.Location)
 	batch := p.Records(i)
 	if batch == nil {
 		return nil
@@ -52,30 +49,17 @@ func (s *Step) missOne(p *step.Request, i int) Missed {
 	if p.Chunk != nil {
 		p.Chunk.Retain()
 	}
-	return Missed{{u, batch, delivered, p.Chunk}}
+	return Missed{{u, batch, p.Chunk}}
 }
 
 // ReadMissed reads the records of copies. That takes time, so the connection must not be locked.
 func (s *Step) ReadMissed(all Missed) {
 	for _, u := range all {
-		s.cfg.Receipts.Read(u.Unread, withoutFirst(u.batch, u.skip))
+		s.cfg.Receipts.Read(u.Unread, u.batch)
 		if u.chunk != nil {
 			u.chunk.Release()
 		}
 	}
-}
-
-// withoutFirst returns a batch without its first n records. The result is nil if the batch can't be read.
-func withoutFirst(batch []byte, n int) []byte {
-	if n == 0 {
-		return batch
-	}
-	decoded, err := records.Decode(batch)
-	if err != nil {
-		return nil
-	}
-	rest, _ := decoded.Subset(func(i int) bool { return i >= n })
-	return rest
 }
 
 // Queued is called when p has entered the queue. It starts the writing of p's batches. If the client has closed the
@@ -89,19 +73,6 @@ func (s *Step) Queued(p *step.Request) Missed {
 		return s.Miss(p, nil)
 	}
 	return nil
-}
-
-// Fail records that the client is about to get an error for the batches of p that the broker has not answered.
-func (s *Step) Fail(p *step.Request) {
-	s.conn.Lock()
-	var missed Missed
-	for i := range p.Stamps {
-		if d := p.Batches[i].Disposition; d != step.Local && d != step.Stamped { // the others have responses of their own
-			missed = append(missed, s.missOne(p, i)...)
-		}
-	}
-	s.conn.Unlock()
-	s.ReadMissed(missed)
 }
 
 // BeginDisconnect makes the client's retries wait until ended is called. Before that, the caller must record

@@ -7,7 +7,6 @@ import (
 	"github.com/IBM/sarama"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/joinplan"
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
@@ -54,7 +53,7 @@ func (s *Step) decideRetries(p *step.Request) (shortened step.Replacements, fail
 // newRetry prepares the decision on batch i. It returns nil if the batch can't be a retry, or if it has given
 // the batch an error.
 func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
-	if !s.stampable(p, i) {
+	if !isForWriter(p, i) || s.view.Partitions[i].Batch.ProducerID >= 0 {
 		return nil, nil
 	}
 	st, part := &p.Stamps[i], &s.view.Partitions[i]
@@ -65,9 +64,6 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 	if failure := s.set.Failure(s.taken[i]); failure != nil {
 		p.Batches[i].RespondLocally(s.forClient(*failure, s.taken[i].Target))
 		return nil, nil
-	}
-	if s.ask.HasJustMoved(topics.Partition{Topic: st.Place.Topic, Index: part.Index}) {
-		return nil, sarama.ErrNotLeaderForPartition
 	}
 	// Without the topic's name, Oncegate can't ask whether the topic still exists.
 	name, err := s.ask.NameOf(part)
@@ -110,11 +106,7 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 				r.fillsGap = true
 				continue
 			}
-			if p.Group != nil && len(p.Group.Joined[i].Counts) > 1 { // some of its parts may be new
-				p.Postpone(i, joinplan.Split)
-			} else {
-				b.RespondLocally(step.Failure(wire.RequestTimedOut))
-			}
+			b.RespondLocally(step.Failure(wire.RequestTimedOut))
 		case stamp.Wait:
 			if len(r.fills) > 0 {
 				err = s.awaitFills(p, r)
@@ -256,8 +248,7 @@ func unknownTopic(part *wire.ProducePartition) wire.PartitionResponse {
 func (s *Step) RefuseRetries(p *step.Request) {
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
-		at := stamp.Place{Client: s.client.Digest(), Topic: s.client.Topics.Known(part.Topic, part.TopicID), Partition: part.Index}
-		if !s.ask.IsConfirmed(at.Topic) && s.stampable(p, i) && s.cfg.Receipts.MayHaveRetries(at) {
+		if !s.ask.IsConfirmed(s.client.Topics.Known(part.Topic, part.TopicID)) && s.wants(p, i) && s.mayBeRetry(part) {
 			p.Batches[i].RespondLocally(unknownTopic(part))
 		}
 	}
@@ -297,24 +288,26 @@ func (s *Step) skipClaimed(p *step.Request, i int, claims []stamp.Claim, digests
 		a := step.Failure(wire.None)
 		a.BaseOffset = s.cfg.Receipts.Offset(claims, step.UnknownOffset)
 		p.Batches[i].RespondLocally(a)
-		if p.Group != nil {
-			s.setPartOffsets(p.Group.Joined[i], claims, step.UnknownOffset)
-		}
 		return nil, nil
 	}
 	st.Records, p.Batches[i].Shortened = remaining, true
-	if p.Group != nil {
-		p.Group.Joined[i].Remaining = countNewByPart(p.Group.Joined[i].Counts, claims)
-	}
 	part := &s.view.Partitions[i]
-	for range countPartial(p, i, claims) {
-		s.cfg.Stats.PartlyLeftOut.Add(1)
-		s.cfg.Stats.Clients.Retried(s.client.Name())
-		s.client.NoteStopped(stats.LeftOut, part.Topic, part.TopicID, part.Index, step.UnknownOffset)
-	}
+	s.cfg.Stats.PartlyLeftOut.Add(1)
+	s.cfg.Stats.Clients.Retried(s.client.Name())
+	s.client.NoteStopped(stats.LeftOut, part.Topic, part.TopicID, part.Index, step.UnknownOffset)
 	decoded, err := records.Decode(s.view.RecordsOf(i))
 	if err != nil {
 		return nil, err
 	}
 	return decoded.Subset(func(at int) bool { return claims[at].Copy == nil })
+}
+
+// countNew returns how many records are no retries.
+func countNew(claims []stamp.Claim) (n int) {
+	for _, c := range claims {
+		if c.Copy == nil {
+			n++
+		}
+	}
+	return n
 }

@@ -23,7 +23,7 @@ func (s *Step) search(r *retry, c *stamp.Copy) error {
 
 // find looks for the batch in the slot of copy c.
 func (s *Step) find(ctx context.Context, r *retry, c *stamp.Copy, search kafkalog.Search) (found kafkalog.Found, err error) {
-	log := s.ask.LogOf(r.index)
+	log := s.ask.LogOf(&s.view.Partitions[r.index])
 	search.Likely = time.UnixMilli(c.Oldest())
 	if search.From >= 0 { // it is known only after a broker's response, so no write is in flight
 		search.Reach = resolver.Written

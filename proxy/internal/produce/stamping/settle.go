@@ -23,7 +23,7 @@ import (
 // Stamped implements writer.Owner. It notes the batch in the journal, before it is sent.
 func (s *Step) Stamped(part *writer.Part) {
 	p := part.Request
-	if p.Acks0 { // its client never retries, so it leaves no receipts
+	if p.Acks0 || !s.cfg.Stamp { // a client with acks=0 never retries, so it needs no receipts
 		return
 	}
 	st := &p.Stamps[part.Index]
@@ -65,17 +65,23 @@ func (s *Step) Settle(part *writer.Part) {
 		return
 	}
 	offset := part.Response.BaseOffset
-	s.watchAcknowledged(part)
-	s.acknowledge(st, offset, func() []byte { return part.Batch })
+	if part.Origin != core.Filtered {
+		s.watchAcknowledged(part)
+	}
+	if part.Skipped < part.Header().RecordCount {
+		s.acknowledge(st, part.WrittenAt, part.Batch)
+	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Stored, offset)
-	if st.Claims == nil {
-		return
+	if st.Sent {
+		s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Stored, part.WrittenAt)
 	}
-	b.Response.BaseOffset = s.offsetOf(st.Claims, offset)
-	if p.Group != nil {
-		s.setPartOffsets(p.Group.Joined[i], st.Claims, offset)
+	switch {
+	case st.Claims == nil:
+	case offset < 0:
+		b.Response.BaseOffset = step.UnknownOffset
+	default:
+		b.Response.BaseOffset = s.cfg.Receipts.Offset(st.Claims, offset)
 	}
 }
 
@@ -91,6 +97,9 @@ func (s *Step) settleFailed(part *writer.Part) {
 	}
 	switch {
 	case !st.Sent:
+	case st.InSlot && !part.Lost: // its write was answered, so a search need not wait for it
+		st.Offset = st.Location.Near
+	case st.InSlot:
 	case part.Outcome == core.NotStored:
 		s.cfg.Receipts.Refused(&st.Batch)
 	default:
@@ -103,7 +112,9 @@ func (s *Step) settleFailed(part *writer.Part) {
 	if part.Together && part.Outcome == core.InDoubt && open != nil {
 		s.keepDoubt(st.Place, doubtOf(part, open), time.Now())
 	}
-	b.Response = s.forClient(b.Response, part.To)
+	if part.Origin != core.Filtered || part.Together { // the filter's own errors are about the client's sequence numbers
+		b.Response = s.forClient(b.Response, part.To)
+	}
 }
 
 // forClient learns from an error, and returns what the client gets for it. The client knows nothing of stamps. So

@@ -1,5 +1,5 @@
-// Package stamping is the step for batches without a producer id. It hands them to the writer, which gives them one of
-// Oncegate's producer ids. If a client has missed a response and sends its records again, the step leaves out those that
+// Package stamping is the step for batches without a producer id, and for those under a rule. It hands them to the writer,
+// which gives them one of Oncegate's producer ids. If a client has missed a response and sends its records again, the step leaves out those that
 // are stored already. The core that decides is dedup/stamp.
 //
 // A request passes LeaveOutRetries (retry.go), and then Take. Settle handles the writer's result (settle.go). If the
@@ -10,37 +10,35 @@ package stamping
 import (
 	"bytes"
 	"errors"
-	"slices"
-	"time"
 	"unicode/utf8"
 
 	"github.com/IBM/sarama"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/peer"
 	"github.com/oncegate/oncegate/internal/retries"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 	"github.com/oncegate/oncegate/proxy/internal/writers"
 )
 
 // Config holds what the steps of all connections share.
 type Config struct {
 	*step.Common
-	Stamp    bool // if it is not set, no batch is stamped
-	Receipts *receipts.Table
-	Journal  *journal.Journal // nil for none
-	Writers  *writers.Table
-	Ends     *peer.Watch
-	Doubts   *Doubts
+	Stamp      bool // if it is not set, only batches under a rule go to the writer
+	RaiseAcks0 bool // if it is not set, the same holds for acks=0
+	Receipts   *receipts.Table
+	Journal    *journal.Journal // nil for none
+	Writers    *writers.Table
+	Ends       *peer.Watch
+	Doubts     *Doubts
 }
 
 // Step handles the batches of one connection.
@@ -52,9 +50,7 @@ type Step struct {
 	client *step.Client
 	conn   step.Conn
 	view   *step.View // the request that is being decided on
-	sent   *step.View // the request with ids that is being settled; it is read when needed
 	ask    *ask.Broker
-	pids   *producerids.Producers
 	set    *writer.Set
 
 	lastChain finishedChains
@@ -81,50 +77,49 @@ type Step struct {
 }
 
 // Init prepares s for a client.
-func (s *Step) Init(cfg *Config, client *step.Client, view, sent *step.View, broker *ask.Broker, ids *producerids.Producers, set *writer.Set) {
-	s.cfg, s.client, s.conn, s.view, s.sent, s.ask = cfg, client, client.Conn, view, sent, broker
-	s.pids, s.set = ids, set
+func (s *Step) Init(cfg *Config, client *step.Client, view *step.View, broker *ask.Broker, set *writer.Set) {
+	s.cfg, s.client, s.conn, s.view, s.ask, s.set = cfg, client, client.Conn, view, broker, set
 }
 
-// stampable reports whether batch i is undecided, has no producer id, and can get one.
-func (s *Step) stampable(p *step.Request, i int) bool {
-	part := &s.view.Partitions[i]
-	if p.Batches[i].Disposition != step.Untracked || part.Problem != wire.BatchOK {
-		return false
-	}
-	if part.Batch.ProducerID >= 0 || part.Batch.Control() || part.Batch.Transactional() {
+// WouldStamp reports whether a batch is expected to get a stamp even without a rule. It does not ask the brokers.
+func (s *Step) WouldStamp(part *wire.ProducePartition) bool {
+	h := &part.Batch
+	if !s.cfg.Stamp || part.Problem != wire.BatchOK || h.ProducerID >= 0 || h.Control() || h.Transactional() {
 		return false
 	}
 	// Kafka has no topic whose name is not UTF-8, and its response would not repeat the name.
-	return utf8.Valid(part.Topic) && !s.client.Topics.RefusesStamps(part)
+	return !s.ask.Unstampable() && utf8.Valid(part.Topic) && !s.client.Topics.RefusesStamps(part)
 }
 
-// NeedsStamps reports whether stamping is on, and p has a batch that can get a stamp.
+// wants reports whether batch i is undecided, and should go to the writer.
+func (s *Step) wants(p *step.Request, i int) bool {
+	b := &p.Batches[i]
+	return b.Disposition == step.Untracked && (b.Rule != nil || (!p.Acks0 || s.cfg.RaiseAcks0) && s.WouldStamp(&s.view.Partitions[i]))
+}
+
+// isForWriter reports whether batch i is undecided, and findPlaces has found that it goes to the writer.
+func isForWriter(p *step.Request, i int) bool {
+	return p.Batches[i].Disposition == step.Untracked && p.Stamps[i].IsForWriter()
+}
+
+// NeedsStamps reports whether p has a batch that should go to the writer.
 func (s *Step) NeedsStamps(p *step.Request) bool {
-	if !s.cfg.Stamp {
-		return false
-	}
 	for i := range s.view.Partitions {
-		if s.stampable(p, i) {
+		if s.wants(p, i) {
 			return true
 		}
 	}
 	return false
 }
 
-// LeaveOutRetries runs before all other steps. In batches without a producer id, it leaves out the records
-// that are retries of stored ones. If it shortens a batch, p.Frame is a new frame afterwards. hasIDs is
-// set if a rule will take batches of p.
-func (s *Step) LeaveOutRetries(p *step.Request, hasIDs bool) error {
-	if s.ask.Unstampable() || !s.NeedsStamps(p) {
-		return nil
-	}
-	refused := s.refuseMoved(p)
-	if refused && !s.NeedsStamps(p) {
+// LeaveOutRetries runs before the ids are read. In batches without a producer id, it leaves out the records
+// that are retries of stored ones. If it shortens a batch, p.Frame is a new frame afterwards.
+func (s *Step) LeaveOutRetries(p *step.Request) error {
+	if !s.NeedsStamps(p) {
 		return nil
 	}
 	p.EnsureStamps()
-	s.findPlaces(p)
+	s.findPlaces(p, true)
 	others, err := s.checkNotOvertaken(p)
 	if err != nil {
 		return err
@@ -134,12 +129,13 @@ func (s *Step) LeaveOutRetries(p *step.Request, hasIDs bool) error {
 		return nil
 	}
 	// Get a producer id before anything is changed. If there is none, the request is forwarded unchanged.
-	// Batches with ids use other producer ids, and must not wait for this one.
-	if isOpen, err := s.openWriters(p, !hasIDs); !isOpen {
+	if err := s.openWriters(p); err != nil {
 		return err
 	}
 	for _, o := range others {
-		s.set.Hold(s.taken[o.batch], o.set)
+		if isForWriter(p, o.batch) {
+			s.set.Hold(s.taken[o.batch], o.set)
+		}
 	}
 	if err := s.finishDoubts(p); err != nil {
 		return err
@@ -163,7 +159,7 @@ func (s *Step) mayHaveRetries(p *step.Request) bool {
 		return false
 	}
 	for i := range p.Stamps {
-		if p.Stamps[i].IsStampable() && s.cfg.Receipts.MayHaveRetries(p.Stamps[i].Place) {
+		if p.Stamps[i].IsForWriter() && s.cfg.Receipts.MayHaveRetries(p.Stamps[i].Place) {
 			return true
 		}
 	}
@@ -172,17 +168,20 @@ func (s *Step) mayHaveRetries(p *step.Request) bool {
 
 // Take gives the writer each batch that has passed LeaveOutRetries and is still undecided. They reach it in Queued.
 func (s *Step) Take(p *step.Request) error {
-	if !s.hasUnstamped(p) {
+	if len(p.Stamps) == 0 {
 		return nil
 	}
-	if isOpen, err := s.openWriters(p, true); !isOpen {
+	if err := s.openWriters(p); err != nil {
 		return err
 	}
 	for i := range p.Batches {
-		if s.stampable(p, i) {
-			s.noticeRetries(&p.Stamps[i], i)
-			p.Batches[i].Disposition = step.Stamped
+		if !isForWriter(p, i) {
+			continue
 		}
+		if b := &p.Batches[i]; b.Rule == nil || b.NoIDs != nil {
+			s.noticeRetries(&p.Stamps[i], i)
+		}
+		p.Batches[i].Disposition = step.Stamped
 	}
 	if s.client.Disconnected.Load() { // that may have taken a while, so the client's retry may have come meanwhile
 		_, err := s.checkNotOvertaken(p)
@@ -191,118 +190,61 @@ func (s *Step) Take(p *step.Request) error {
 	return nil
 }
 
-// openWriters sets taken. If it returns false, the batches are left unstamped, or have got an error.
-func (s *Step) openWriters(p *step.Request, needsID bool) (isOpen bool, err error) {
+// openWriters sets taken. A batch that gets no writer is left unstamped, or gets an error. It fails only if the
+// connection has ended.
+func (s *Step) openWriters(p *step.Request) error {
 	for {
 		// A topic may have got another handle while a step was waiting.
 		if s.handlesVersion != s.client.Topics.Version() {
-			s.findPlaces(p)
+			s.findPlaces(p, false)
 		}
-		err = s.tryOpenWriters(p, needsID)
-		switch {
-		case err == ask.ErrUnstampable && !s.hasRetries(p):
-			s.leaveUnstamped(p)
-			return false, nil
-		case err != nil:
-			return false, s.failRetriably(p, err)
-		case s.handlesVersion == s.client.Topics.Version():
-			return true, nil
-		}
-	}
-}
-
-func (s *Step) tryOpenWriters(p *step.Request, needsID bool) error {
-	clear(s.taken)
-	s.taken = s.taken[:0]
-	for i := range p.Batches {
-		s.taken = append(s.taken, nil)
-		if !s.stampable(p, i) {
-			continue
-		}
-		part := &s.view.Partitions[i]
-		at := topics.Partition{Topic: p.Stamps[i].Place.Topic, Index: part.Index}
-		w := s.set.Find(at)
-		if needsID && s.set.NeedsProducer(w) {
-			if err := s.set.EnsureProducer(s.ask.Confirmed(), s.lease); err != nil {
-				return err
+		clear(s.taken)
+		s.taken = s.taken[:0]
+		var failure error // of the request for a producer id
+		for i := range p.Batches {
+			s.taken = append(s.taken, nil)
+			if !isForWriter(p, i) {
+				continue
+			}
+			w := s.set.Find(topics.Partition{Topic: p.Stamps[i].Place.Topic, Index: p.Batches[i].Partition})
+			// Slots have other producer ids. Among batches with ids, one without is mostly joined to them.
+			b := &p.Batches[i]
+			needsID := (b.Rule == nil || b.NoIDs != nil && !s.set.HasSlots()) && s.set.NeedsProducer(w)
+			if needsID && failure == nil {
+				failure = s.set.EnsureProducer(s.ask.Confirmed(), s.ask.Lease)
+			}
+			switch {
+			case !needsID || failure == nil:
+				s.taken[i] = s.open(w, p, i)
+			case failure == ask.ErrUnstampable && !b.Shortened:
+				s.leaveUnstamped(p, i)
+			default:
+				if err := s.failBatch(p, i, failure); err != nil {
+					return err
+				}
 			}
 		}
-		if w == nil || w.Version != p.Version || w.Name == "" || w.TopicID == [16]byte{} {
-			topic := s.client.Topics.Describe(part.Topic, part.TopicID)
-			w = s.set.Open(writer.Target{Partition: at, Name: topic.Name, TopicID: topic.ID, Version: p.Version}, s.handlesVersion)
-		}
-		s.taken[i] = w
-	}
-	return nil
-}
-
-// lease gets a producer id. It waits for one as long as the client does, since an error would let newer batches
-// overtake this one. After GiveUp, it closes the connection, as Kafka would.
-func (s *Step) lease() (l writer.Lease, err error) {
-	deadline := time.Now().Add(s.cfg.GiveUp)
-	var pauses backoff.Pauses
-	for {
-		l.ID, l.Epoch, l.KnownTopic, err = s.pids.Lease()
-		if err == nil || err == ask.ErrUnstampable || s.client.Ctx.Err() != nil || s.client.SASLPassthrough.Load() {
-			return l, err
-		}
-		s.client.Log().Debug("no producer id yet", zap.Error(err))
-		if s.client.Disconnected.Load() && s.view.Acks != 0 || !pauses.Wait(s.client.Ctx, deadline) {
-			s.client.Log().Warn("no producer id for a client's batch; closed the client's connection", zap.Error(err))
-			s.conn.FlushResponses()
-			s.conn.Kill()
-			return l, err
+		if s.handlesVersion == s.client.Topics.Version() {
+			return nil
 		}
 	}
 }
 
-// hasUnstamped reports whether a batch of p waits for its stamp.
-func (s *Step) hasUnstamped(p *step.Request) bool {
-	for i := range p.Stamps {
-		if p.Stamps[i].IsStampable() && p.Batches[i].Disposition == step.Untracked {
-			return true
-		}
+// open returns the writer for batch i. w is the one that its partition has, or nil.
+func (s *Step) open(w *writer.Writer, p *step.Request, i int) *writer.Writer {
+	if w != nil && w.Version == p.Version && w.Name != "" && w.HasTopicID {
+		return w
 	}
-	return false
+	part := &s.view.Partitions[i]
+	topic := s.client.Topics.Describe(part.Topic, part.TopicID)
+	at := topics.Partition{Topic: p.Stamps[i].Place.Topic, Index: part.Index}
+	return s.set.Open(writer.Target{Partition: at, Name: topic.Name, TopicID: topic.ID, Version: p.Version}, s.handlesVersion)
 }
 
-// hasRetries reports whether some records of p were recognised as retries.
-func (s *Step) hasRetries(p *step.Request) bool {
-	return slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Shortened })
-}
-
-// leaveUnstamped leaves the undecided batches of p without a stamp.
-func (s *Step) leaveUnstamped(p *step.Request) {
-	for i := range p.Stamps {
-		if p.Stamps[i].IsStampable() && p.Batches[i].Disposition == step.Untracked {
-			p.Stamps[i] = step.Stamp{}
-			s.ReplaceValues(i)
-		}
-	}
-}
-
-// refuseMoved gives NOT_LEADER_OR_FOLLOWER to each batch whose partition the broker no longer leads. That is
-// only known after a batch with ids has got this error, which later batches must not overtake. It reports whether there
-// was such a batch.
-func (s *Step) refuseMoved(p *step.Request) (refused bool) {
-	for i := range s.view.Partitions {
-		part := &s.view.Partitions[i]
-		if part.Batch.ProducerID < 0 && s.ask.HasMoved(part) && s.stampable(p, i) {
-			p.Batches[i].RespondLocally(step.Failure(wire.NotLeaderOrFollower))
-			refused = true
-		}
-	}
-	return refused
-}
-
-// failRetriably calls failBatch for each batch of p.
-func (s *Step) failRetriably(p *step.Request, cause error) error {
-	for i := range p.Stamps {
-		if err := s.failBatch(p, i, cause); err != nil {
-			return err
-		}
-	}
-	return nil
+// leaveUnstamped leaves batch i to the later steps.
+func (s *Step) leaveUnstamped(p *step.Request, i int) {
+	p.Stamps[i], p.Batches[i].Rule = step.Stamp{}, nil
+	s.ReplaceValues(i)
 }
 
 // failBatch gives a retriable error to batch i, if it needs a stamp. It returns err only if the connection has ended.
@@ -316,7 +258,7 @@ func (s *Step) failBatch(p *step.Request, i int, err error) error {
 	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	if p.Stamps[i].IsStampable() && p.Batches[i].Disposition == step.Untracked {
+	if p.Stamps[i].IsForWriter() && p.Batches[i].Disposition == step.Untracked {
 		s.client.Log().Debug("can't stamp a batch now; the client gets a retriable error", zap.Error(err))
 		s.unstamp(&p.Stamps[i])
 		p.Batches[i].RespondLocally(step.Failure(code))
@@ -329,28 +271,25 @@ func (s *Step) unstamp(st *step.Stamp) {
 	if st.Claims != nil || st.Copy != nil {
 		s.cfg.Receipts.Undo(st.Claims, st.Copy)
 	}
-	st.ReleaseSlot()
 	*st = step.Stamp{}
 }
 
-// findPlaces sets the stamp.Place of each batch that can get a stamp. It starts again if a topic loses its
-// handle meanwhile, so all handles belong to one version of the table of topics.
-func (s *Step) findPlaces(p *step.Request) {
+// findPlaces sets the stamp.Place of each batch that goes to the writer. It starts again if a topic loses its
+// handle meanwhile, so all handles belong to one version of the table of topics. isFirst is set if no batch has a Place yet.
+func (s *Step) findPlaces(p *step.Request, isFirst bool) {
 	for again := true; again; {
-		s.pids.HandlesAt = s.client.Topics.Version()
+		s.handlesVersion = s.client.Topics.Version()
 		var topic topics.Cursor
 		for i := range s.view.Partitions {
-			if part := &s.view.Partitions[i]; s.stampable(p, i) {
+			if part := &s.view.Partitions[i]; isFirst && s.wants(p, i) || isForWriter(p, i) {
 				p.Stamps[i].Place = stamp.Place{Client: s.client.Digest(), Topic: topic.Of(s.client.Topics, part), Partition: part.Index}
 			}
 		}
-		again = s.pids.HandlesAt != s.client.Topics.Version()
+		again = s.handlesVersion != s.client.Topics.Version()
 	}
-	s.handlesVersion = s.pids.HandlesAt
 }
 
-// Undo undoes the decisions on a request that will not be forwarded. It also releases the slots of batches
-// with ids. The caller holds the connection's lock.
+// Undo undoes the decisions on a request that will not be forwarded. The caller holds the connection's lock.
 func (s *Step) Undo(p *step.Request) {
 	for i := range p.Stamps {
 		s.unstamp(&p.Stamps[i])
@@ -378,6 +317,13 @@ func (s *Step) write(p *step.Request) {
 		part := writer.Part{
 			Batch: s.view.RecordsOf(i), Chunk: p.Chunk, Request: p, Index: i,
 			Acks: s.view.Acks, TimeoutMillis: s.view.TimeoutMillis, AcksRaised: p.AcksRaised,
+		}
+		if p.Acks0 {
+			part.Acks, part.TimeoutMillis = -1, max(part.TimeoutMillis, step.RaisedTimeout)
+		}
+		if p.Batches[i].Rule != nil {
+			part.Origin = core.Filtered
+			s.set.Gather()
 		}
 		if p.Sent != nil { // the frame is read when the broker answers the other batches, so it must not change
 			part.Batch, part.Chunk, part.IsCopy = bytes.Clone(part.Batch), nil, true

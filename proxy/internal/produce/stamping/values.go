@@ -14,13 +14,13 @@ import (
 // ReplaceValues is called before batch i is written by another step, or unprotected. Its records may replace older
 // values of their record keys. So it waits for the writer, and tells the core.
 func (s *Step) ReplaceValues(i int) {
-	s.AwaitWriter(i)
+	s.awaitWriter(i)
 	s.replaceValues(i)
 }
 
-// AwaitWriter waits until the writer has answered the earlier batches for the partition of batch i. The batches in
+// awaitWriter waits until the writer has answered the earlier batches for the partition of batch i. The batches in
 // doubt there are not finished any more, since they would come after it.
-func (s *Step) AwaitWriter(i int) {
+func (s *Step) awaitWriter(i int) {
 	if !s.set.IsUsed() && s.cfg.Doubts.IsEmpty() {
 		return
 	}
@@ -66,7 +66,7 @@ func (s *Step) replaceOlder(at stamp.Place, digests []stamp.Record) {
 
 // acknowledge ends the receipts for older values of the record keys in a batch. The client is about to get a
 // success for the new values. Usually no copy is open, and then it returns at once.
-func (s *Step) acknowledge(st *step.Stamp, offset int64, batch func() []byte) {
+func (s *Step) acknowledge(st *step.Stamp, offset int64, batch []byte) {
 	if s.client.Disconnected.Load() || !s.cfg.Receipts.MayHaveRetries(st.Place) {
 		return
 	}
@@ -74,7 +74,7 @@ func (s *Step) acknowledge(st *step.Stamp, offset int64, batch func() []byte) {
 	sent, claims := st.Records, st.Claims
 	s.conn.Unlock()
 	if sent == nil {
-		sent, _ = s.cfg.Receipts.Digest(batch()) // nil if it can't be read
+		sent, _ = s.cfg.Receipts.Digest(batch) // nil if it can't be read
 	}
 	if sent == nil || offset < 0 { // the batch may be stored after any open copy
 		s.cfg.Receipts.Replace(st.Place, sent)

@@ -1,12 +1,9 @@
 package step
 
 import (
-	"slices"
-
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/windows"
 )
@@ -17,7 +14,6 @@ type Batch struct {
 	Partition        int32 // the partition's index
 	HasLocalResponse bool  // the client gets Response instead of the broker's
 	Retry            bool  // the batch is a known retry, but still goes upstream
-	Written          bool  // for Local: the batch is no duplicate, since Oncegate has just written it in a separate request
 	Shortened        bool  // some of its records were skipped as retries; the next steps see only the others
 	NotLeader        bool  // DescribeProducers has shown that the broker does not lead the partition
 	IsDone           bool  // for Stamped: the writer has answered; guarded by the connection's lock
@@ -27,6 +23,9 @@ type Batch struct {
 	WrittenAt        int64 // for Stamped: the offset of the first record that the writer has stored, or −1
 	Response         wire.PartitionResponse
 	Tracked          windows.Batch // set if the client has sent it with a sequence number
+	// Rule is set if the batch goes to the writer's filter. WasStamped says that its producer's last batch did, too.
+	Rule       *keyed.Rule
+	WasStamped bool
 	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.
 	NoIDs *keyed.Rule
 }
@@ -48,7 +47,6 @@ const (
 	Transactional                    // the broker; only it checks the sequence numbers, since the batch is in a transaction
 	Tracked                          // the broker; a window of dedup waits for the response
 	Stamped                          // the writer, which stamps the batch
-	Keyed                            // the broker; the records have ids, and the batch has a stamp, whose outcome is awaited
 	Settled                          // the broker has answered
 	Local                            // Oncegate itself
 )
@@ -69,34 +67,16 @@ func Failure(code int16) wire.PartitionResponse {
 // meant for the followers.
 const RaisedTimeout = 30_000
 
-// Stamp is what is known of a batch that has a producer id of Oncegate's own.
+// Stamp is what is known of a batch that goes to the writer.
 type Stamp struct {
 	receipts.Batch
-	Reservation pidpool.Reservation
-	Keyed       *keyed.Batch      // set if the disposition is Keyed
-	Location    receipts.Location // set once the writer has stamped the batch
+	Keyed    *keyed.Batch      // its ids, if it has a Rule
+	Location receipts.Location // set once the writer has stamped the batch
+	InSlot   bool              // it has gone into a slot in which ids are pending
 }
 
-// IsStampable reports whether the stamping step has found that the batch can get a stamp, and has set its Place.
-// Only such a batch is compared with its client's open copies.
-func (st *Stamp) IsStampable() bool { return st.Place.Client != "" }
-
-// WriteStamp writes the slot into the header of b, a batch of count records.
-func (st *Stamp) WriteStamp(b []byte, count int32) {
-	wire.StampBatch(b, st.Slot.ProducerID, st.Slot.Epoch, st.Slot.First)
-	st.Reservation.Records = count
-}
-
-// ReleaseSlot releases a slot into which nothing was written. If ids may be pending in it, the slot is parked,
-// so that no other records get it.
-func (st *Stamp) ReleaseSlot() {
-	if st.Keyed != nil {
-		st.Reservation.Park(st.Keyed.NewSlot.From)
-	} else {
-		st.Reservation.Free(false)
-	}
-	st.Reservation, st.Slot, st.Keyed = pidpool.Reservation{}, stamp.Slot{}, nil
-}
+// IsForWriter reports whether the stamping step has found that the batch can go to the writer, and has set its Place.
+func (st *Stamp) IsForWriter() bool { return st.Place.Client != "" }
 
 // ReportsSuccess reports whether the batch's response tells the client that records are stored.
 func (st *Stamp) ReportsSuccess() bool {
@@ -111,14 +91,4 @@ func IndexesOf(claims []stamp.Claim, claimed bool) (all []int) {
 		}
 	}
 	return all
-}
-
-// WritesValueWithoutID reports whether a value without an id goes into the slot of a batch with ids.
-func (st *Stamp) WritesValueWithoutID() bool {
-	for _, l := range st.Keyed.WithoutID {
-		if _, isWritten := slices.BinarySearch(st.Keyed.Verdict.Write, l.Record); isWritten && !l.Tombstone {
-			return true
-		}
-	}
-	return false
 }

@@ -84,16 +84,7 @@ type Client struct {
 	Writers  any    // the connection's *writer.Set, for the client's other connections
 	User     string // the user that the client has logged in as, or its certificate's subject
 
-	// Blocked is set when the goroutine that reads the requests waits for something other than the client. Only
-	// that goroutine may use it.
-	Blocked bool
-	// Round counts the rounds of that goroutine. In one round it handles a Produce request, and those that are
-	// waiting after it.
-	Round atomic.Uint64
-	// HadBacklog is set once the client has sent more requests than Oncegate could have in flight one by one.
-	HadBacklog atomic.Bool
-	// LeaderHints counts the partitions whose next leader the broker has named while such requests were waiting.
-	LeaderHints atomic.Uint64
+	Produced int // how many Produce requests were decided on; only the goroutine that reads the requests uses it
 
 	SASLPassthrough atomic.Bool // the client has logged in to the broker itself
 	Disconnected    atomic.Bool // it has closed its connection
@@ -101,11 +92,7 @@ type Client struct {
 	// changed under Conn's lock.
 	MissesRecorded atomic.Bool
 	// GaveUp is set once a late response has come after the client had disconnected; see counts.Abandoned.
-	GaveUp atomic.Bool
-	// Uplinks counts the upstream connections so far. A request that is answered over a later one may
-	// have been sent twice.
-	Uplinks atomic.Uint32
-
+	GaveUp   atomic.Bool
 	identity atomic.Pointer[identity]
 }
 
@@ -171,18 +158,19 @@ func (c *Client) CountLocalResponse(b *Batch, part *wire.ProducePartition) {
 		c.Common.Stats.Clients.Failed(c.Name(), code)
 		return
 	}
-	if b.Written {
-		c.Common.Stats.Stamped.Add(1)
-		return
-	}
-	c.Common.Stats.Duplicates.Add(1)
-	c.Common.Stats.BytesSaved.Add(uint64(part.End - part.Start))
-	c.Common.Stats.Clients.Retried(c.Name())
 	how := stats.LeftOut
 	if b.Tracked.Link != 0 {
 		how = stats.Answered
 	}
+	c.CountDuplicate(part.End - part.Start)
 	c.NoteStopped(how, part.Topic, part.TopicID, part.Index, b.Response.BaseOffset)
+}
+
+// CountDuplicate counts a batch of which nothing is written, since all its records are stored already.
+func (c *Client) CountDuplicate(bytes int) {
+	c.Common.Stats.Duplicates.Add(1)
+	c.Common.Stats.BytesSaved.Add(uint64(bytes))
+	c.Common.Stats.Clients.Retried(c.Name())
 }
 
 // NoteLogStart records a log start offset that a broker has just returned. It ignores UnknownOffset.

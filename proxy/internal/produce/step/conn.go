@@ -21,8 +21,6 @@ type Conn interface {
 	// CheckForDisconnect records the client's disconnect if a backlog hides it. mayProbe allows sending
 	// the first byte of a response early to find out.
 	CheckForDisconnect(now int64, mayProbe bool)
-	// HasUnread reports whether requests wait in the kernel.
-	HasUnread() bool
 	// Kill ends the connection.
 	Kill()
 
@@ -42,8 +40,6 @@ type Conn interface {
 	Connect() error
 	// Flush writes what is buffered, in both directions. Call it before anything that takes time.
 	Flush()
-	// FlushRequests works like Flush, but does not set Client.Blocked. Call it if no wait follows.
-	FlushRequests()
 	// HasMore reports whether further requests have arrived.
 	HasMore() bool
 	// Wait flushes, and waits until Wake is called or changed is closed. It returns an error if giveUp
@@ -54,8 +50,6 @@ type Conn interface {
 	RoundTrip(kmsg.Request) (await func() ([]byte, error))
 	// Reads counts the reads from the client. Requests that have come together see the same number.
 	Reads() uint64
-	// StopWhenCaughtUp calls StopReading as soon as no request waits.
-	StopWhenCaughtUp()
 }
 
 // Mark is a point in a client's requests. The zero value has passed.
@@ -72,9 +66,8 @@ func (e *ProtocolError) Error() string { return e.Fault }
 
 // ErrClientMustResend ends a connection without a response, so that the client sends again. That is needed if
 //   - the broker refuses a batch of which an earlier copy may be stored,
-//   - the broker may have refused an earlier copy in a response that was lost,
-//   - the broker may have forgotten an earlier copy, or
-//   - dead letters can't be written after the broker's success.
+//   - the broker may have refused an earlier copy in a response that was lost, or
+//   - the broker may have forgotten an earlier copy.
 var ErrClientMustResend = errors.New("the broker refused a batch that may be stored")
 
 // OnOwnStack runs f in a new goroutine, and waits for it. It is for rare work that needs a deep

@@ -7,7 +7,6 @@ package step
 
 import (
 	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/wire"
 )
 
 // Request is a request of a client, and what was decided on its batches.
@@ -36,17 +35,10 @@ type Request struct {
 	TopicID [16]byte
 
 	// Batches holds the state of each partition in a Produce request, in the request's order.
-	// Stamps holds more about the batches that have a producer id of Oncegate's own. It is
+	// Stamps holds more about the batches that go to the writer. It is
 	// empty if there are none.
 	Batches []Batch
 	Stamps  []Stamp
-
-	// Group is set if the request was joined from several of the client's. Responses is set if some of its
-	// batches were parts of a group: it holds their responses, and nil for the others.
-	Group     *Group
-	Responses []*wire.PartitionResponse
-	// Delivery is set if package coalesce took the request together with others, or joined it from them.
-	Delivery *Delivery
 
 	// Awaited counts who still has to answer: the writer for each of its batches, and the broker for all others. It is
 	// used only if the writer has a batch. IsAnswered is set once Response is complete. The connection's lock guards both.
@@ -130,10 +122,10 @@ func (p *Request) HasClientSequences() bool {
 	return false
 }
 
-// HasIDs reports whether a batch of p has records with ids.
+// HasIDs reports whether a batch of p needs a slot for its ids.
 func (p *Request) HasIDs() bool {
 	for i := range p.Batches {
-		if p.Batches[i].Disposition == Keyed {
+		if b := &p.Batches[i]; b.Disposition == Stamped && b.Rule != nil && b.NoIDs == nil {
 			return true
 		}
 	}

@@ -1,7 +1,6 @@
 package step_test
 
 import (
-	"math"
 	"testing"
 
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -14,13 +13,6 @@ func TestRequestIsRepeatableOnlyIfAllBatchesHaveSequences(t *testing.T) {
 	p.Batches = append(p.Batches, step.Batch{Disposition: step.Untracked})
 	Expect(t, "with one batch without", p.Repeatable(), false)
 	Expect(t, "without batches", new(step.Request).Repeatable(), false)
-}
-
-func TestResponseIsDeliveredWithItsLastByte(t *testing.T) {
-	var d step.Delivery
-	d.Add(100, []byte("\x00\x00\x00\x02ab\x00\x00\x00\x01c"))
-	Expect(t, "ends", []int64{d.End(0), d.End(1), d.End(2)}, []int64{106, 111, math.MaxInt64})
-	Expect(t, "delivered", []int{d.Within(105), d.Within(106), d.Within(110), d.Within(111)}, []int{0, 1, 1, 2})
 }
 
 func TestReplaceChangesOnlyTheNamedBatches(t *testing.T) {

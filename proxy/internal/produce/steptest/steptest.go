@@ -4,7 +4,6 @@ package steptest
 import (
 	"net"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,9 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/clock"
 	"github.com/oncegate/oncegate/proxy/internal/endpoint"
-	"github.com/oncegate/oncegate/proxy/internal/pidpool"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	"github.com/oncegate/oncegate/proxy/internal/produce/producerids"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/windows"
@@ -40,9 +37,7 @@ type World struct {
 	*step.Common
 	Windows  *windows.Table
 	Receipts *receipts.Table
-	Pool     pidpool.Pool
 	Writers  writers.Table
-	Contact  atomic.Uint64
 	Ends     *peer.Watch
 	// TopicID is the id that the broker returns. Change it to create the topic again.
 	TopicID [16]byte
@@ -52,7 +47,7 @@ type World struct {
 	links    dedup.Link
 }
 
-// NewWorld returns a world in which Oncegate has ten producer ids, from 100 on.
+// NewWorld returns a world that knows the topic.
 func NewWorld(t *testing.T) *World {
 	t.Helper()
 	up := upstream.Config{Brokers: []string{"127.0.0.1:1"}, Log: zaptest.NewLogger(t)}
@@ -72,16 +67,7 @@ func NewWorld(t *testing.T) *World {
 	}
 	t.Cleanup(func() { w.Ends.Close() })
 	w.Kafka.Topics().Learn(Topic, TopicID)
-	w.Lease(100)
 	return w
-}
-
-// Lease gives Oncegate ten producer ids. It takes first, then the next ones.
-func (w *World) Lease(first int64) {
-	known := w.Kafka.Topics()
-	for id := first + 9; id >= first; id-- {
-		w.Pool.Put(pidpool.New(id, 0, &pidpool.Need{Topics: known, Version: known.Version()}, 0))
-	}
 }
 
 // Conn is a step.Conn without a socket or a goroutine. It also holds the other objects that the steps need.
@@ -92,7 +78,6 @@ type Conn struct {
 	Client      *step.Client
 	View, Asked step.View
 	Ask         ask.Broker
-	IDs         producerids.Producers
 
 	// Queue holds the requests without a response.
 	Queue []*step.Request
@@ -120,7 +105,6 @@ func (w *World) Connect() *Conn {
 	c.Client.SetName("app")
 	w.Clients.Add(c.Client)
 	c.Ask.Init(&ask.Config{Common: w.Common}, c.Client, &c.View)
-	c.IDs.Init(&producerids.Config{Common: w.Common, Pool: &w.Pool, ConnGeneration: &w.Contact}, c.Client, &c.View, &c.Ask)
 	return c
 }
 
@@ -130,15 +114,12 @@ func (c *Conn) CheckForDisconnect(int64, bool) {}
 func (c *Conn) Kill()                          { c.Killed = true }
 func (c *Conn) Connect() error                 { return nil }
 func (c *Conn) Flush()                         {}
-func (c *Conn) FlushRequests()                 {}
 func (c *Conn) HasMore() bool                  { return false }
-func (c *Conn) HasUnread() bool                { return false }
 func (c *Conn) Reads() uint64                  { return 0 }
 func (c *Conn) Mark() step.Mark                { return step.Mark{} }
 func (c *Conn) HasPassed(step.Mark) bool       { return true }
 func (c *Conn) Respond(*step.Request, []byte)  {}
 func (c *Conn) StopReading()                   { c.Stopped = true }
-func (c *Conn) StopWhenCaughtUp()              { c.Stopped = true }
 
 func (c *Conn) Queued(i int) *step.Request {
 	if i >= len(c.Queue) {

@@ -15,11 +15,13 @@
 //   - If a batch is written under a new epoch, so are all after it.
 //   - If the client gets a retriable error, all its parts get it.
 //
-// send.go decides what is sent, and settle.go what a response means.
+// send.go decides what is sent, and settle.go what a response means. Under a rule, a filter comes first; see filter.go.
 //
 // The package is a pure core: no sockets, goroutines, locks or clock. Times are nanoseconds on the caller's clock.
 // The rules are the dialogues in testdata.
 package core
+
+import "slices"
 
 // MaxInFlight is how many of a producer's last batches a broker remembers.
 const MaxInFlight = 5
@@ -46,6 +48,11 @@ const (
 	// Refill is a part for a slot that other records may fill. It keeps its stamp. The log is not searched for it,
 	// since only its owner can tell what the slot holds.
 	Refill
+	// Filtered is a part under a rule. It is not sent, but goes to the filter.
+	Filtered
+	// Claimed is a batch of the filter, for a slot in which ids are pending. It keeps its stamp. Its errors are for
+	// the filter, and fail no other part.
+	Claimed
 )
 
 // Part is a batch of the client. T is the caller's handle for it.
@@ -124,6 +131,8 @@ const (
 	// Search means that the caller must look for the Unsettled batches in the log. It calls Found for each that is
 	// there. If the first is not among them, it calls NotFound.
 	Search
+	// Filter means that the caller must call Hold.
+	Filter
 )
 
 // Writer is the state of one partition. R holds the fields of a response that no decision depends on. The zero
@@ -141,6 +150,10 @@ type Writer[T, R any] struct {
 	parts   queue[Part[T]] // oldest first; those of batches come before those that wait
 	stamped int            // how many parts belong to batches
 	batches []batch[R]     // oldest first; at most MaxInFlight, and the first is never stored
+
+	held         int // how many parts the filter has; only its batch comes before them
+	heldAt       int64
+	lingersUntil int64
 
 	searching  bool
 	failing    bool // the client has got a retriable error, and no success since
@@ -183,7 +196,11 @@ func (w *Writer[T, R]) Need() Need {
 	switch {
 	case w.searching:
 		return Search
-	case w.usable || len(w.batches) > 0 || len(waiting) == 0 || waiting[0].Origin != Fresh:
+	case w.held > 0 || len(w.batches) > 0 || len(waiting) == 0:
+		return Nothing
+	case waiting[0].Origin == Filtered:
+		return Filter
+	case w.usable || waiting[0].Origin != Fresh:
 		return Nothing
 	case w.needsID:
 		return ProducerID
@@ -217,6 +234,15 @@ func (q *queue[E]) push(e E) {
 		q.items, q.head = q.items[:n], 0
 	}
 	q.items = append(q.items, e)
+}
+
+func (q *queue[E]) pushFront(e E) {
+	if q.head == 0 {
+		q.items = slices.Insert(q.items, 0, e)
+		return
+	}
+	q.head--
+	q.items[q.head] = e
 }
 
 // drop removes the n oldest elements.

@@ -49,6 +49,9 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 			if td.HasArg("old") {
 				p.Remembered = 0
 			}
+			if td.HasArg("rule") {
+				p.Origin = Filtered
+			}
 			if td.Cmd == "inherit" {
 				p.Origin, p.Stamp, p.Before = Inherited, Stamp{3, 0, int32(number("seq", 0) + i)}, int32(i)
 			}
@@ -66,6 +69,22 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		if d.w.Respond(Ticket(number("to", 0)), r, d.now) {
 			d.out = append(d.out, "find the leader")
 		}
+	case "put":
+		d.w.Put(Part[string]{Of: "slot", Records: 1, Stamp: Stamp{9, 0, int32(number("seq", 0))}})
+	case "release":
+		outcomeOf := make(map[string]Outcome)
+		for key, o := range map[string]Outcome{"stored": Stored, "refused": NotStored, "passed": Unstamped} {
+			arg, _ := td.Arg(key)
+			for _, name := range arg.Vals {
+				outcomeOf[name] = o
+			}
+		}
+		d.w.Release(func(p *Part[string]) Outcome { return outcomeOf[p.Of] }, number("limit", 0), d.now)
+		if td.HasArg("fail") {
+			d.w.Fail(response{Code: 7})
+		}
+	case "fail":
+		d.w.Fail(response{Code: 7})
 	case "found":
 		d.w.Found(d.w.Unsettled()[0].Stamp, response{Offset: int64(number("offset", -1))})
 	case "absent":
@@ -80,7 +99,9 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 func (d *dialogue) goOn() {
 	for _, a := range d.w.Answers() {
 		line := a.Of + " " + outcomes[a.Outcome]
-		if a.Outcome == Stored {
+		if a.Filtered {
+			line += " by the filter"
+		} else if a.Outcome == Stored {
 			line += fmt.Sprint(" at ", a.Response.Offset+int64(a.Before))
 		} else if a.Response.Code != 0 {
 			line += fmt.Sprint(", error ", a.Response.Code)
@@ -90,6 +111,16 @@ func (d *dialogue) goOn() {
 	switch d.w.Need() {
 	case Search:
 		d.out = append(d.out, "search the log")
+	case Filter:
+		parts, notBefore := d.w.Hold(d.now)
+		line := "the filter takes"
+		for _, p := range parts {
+			line += " " + p.Of
+		}
+		if parts == nil {
+			line = fmt.Sprintf("wait %d ms", (notBefore-d.now)/millisecond)
+		}
+		d.out = append(d.out, line)
 	case ProducerID:
 		d.id++
 		fallthrough

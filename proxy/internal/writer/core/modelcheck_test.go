@@ -26,6 +26,9 @@ var (
 	killed     = small{parts: 4, faults: 1, kills: 1, restarts: 1}
 	writeOnly  = small{parts: 4, faults: 1, restarts: 1, unreadable: true}
 	forgets    = small{parts: 4, faults: 1, losses: 1, invalid: 2}
+	ruled      = small{parts: 4, faults: 3, restarts: 1, ruled: 0b11111}
+	mixed      = small{parts: 4, faults: 2, invalid: 2, blames: true, ruled: 0b11011}
+	halving    = small{parts: 4, faults: 1, invalid: 3, ruled: 0b11111}
 	wide       = small{parts: 7, restarts: 1}
 )
 
@@ -37,6 +40,7 @@ func TestModelCheck(t *testing.T) {
 	worlds := map[string]small{
 		"faults": faulty, "restarts": restarting, "lost states": forgetful, "an invalid part": refusing, "a blamed part": blaming,
 		"a kill": killed, "a full window": wide, "no READ": writeOnly, "an invalid part and a lost state": forgets,
+		"a rule": ruled, "parts with and without ids": mixed, "an invalid part under a rule": halving,
 	}
 	for name, s := range worlds {
 		if *full {
@@ -61,6 +65,8 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 		"OUT_OF_ORDER_SEQUENCE_NUMBER is taken for stored": with(forgetful, gapIsProof),
 		"the error for a second copy counts for the first": with(restarting, doubtIgnored),
 		"a stored batch stays before an older one":         with(forgetful, storedStays),
+		"a slot in doubt gets other records":               with(ruled, slotUsedAgain),
+		"a refusal counts for all parts of a slot":         with(halving, refusalForAll),
 	}
 	for name, s := range bugs {
 		if r := s.check(); r.Fault == "" {

@@ -60,7 +60,7 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 		}
 		return Plan[T]{Parts: parts[:w.batches[next].Parts], Again: true, batch: next}
 	}
-	if len(parts) == 0 || len(w.batches) == MaxInFlight || parts[0].Origin == Fresh && !w.usable {
+	if len(parts) == 0 || len(w.batches) == MaxInFlight || parts[0].Origin == Filtered || parts[0].Origin == Fresh && !w.usable {
 		return Plan[T]{}
 	}
 	if len(w.batches) > 0 && (parts[0].Origin != w.batches[0].Origin || !w.mayFollow(w.stampOf(&parts[0]), now)) {
@@ -116,7 +116,7 @@ func (w *Writer[T, R]) IsOverdue(now int64) bool {
 	return w.Silence(now) > w.Patience+max(minOverdue, overdueTrips*w.roundTrip)
 }
 
-// joinable returns how many fresh parts go into the next batch. isFull is set if waiting would hardly make it larger.
+// joinable returns how many waiting parts go into the next batch. isFull is set if waiting would hardly make it larger.
 func (w *Writer[T, R]) joinable(parts []Part[T]) (n int, isFull bool) {
 	limit, maxParts, bytes := maxBytesNear, len(parts), 0
 	if w.roundTrip >= FarRoundTrip {
@@ -134,7 +134,7 @@ func (w *Writer[T, R]) joinable(parts []Part[T]) (n int, isFull bool) {
 			maxParts = min(maxParts, p.MaxParts)
 		}
 		bytes += p.Bytes
-		if n > 0 && (p.Origin != Fresh || n >= maxParts || bytes > limit) {
+		if n > 0 && (p.Origin != parts[0].Origin || n >= maxParts || bytes > limit) {
 			break
 		}
 	}

@@ -36,6 +36,7 @@ type Answer[T, R any] struct {
 	Joined   bool        // the batch had other parts
 	Resent   bool        // the batch was sent more than once
 	Together bool        // all parts have failed with this error
+	Filtered bool        // the outcome is the filter's, and there is no Response
 }
 
 // Answers returns the outcomes since its last call. The slice is valid until the next change.
@@ -57,7 +58,7 @@ func (w *Writer[T, R]) Respond(t Ticket, r Response[R], now int64) (seekLeader b
 	}
 	b := &w.batches[at]
 	b.response = r
-	switch m := meaningOf(&r); m.Outcome {
+	switch m := b.meaning(); m.Outcome {
 	case produceerr.Stored:
 		b.progress, b.response.Offset = stored, m.Offset
 		w.noteSuccess(b, now)
@@ -74,11 +75,16 @@ func (w *Writer[T, R]) Respond(t Ticket, r Response[R], now int64) (seekLeader b
 	return seekLeader && len(w.batches) > 0
 }
 
-func meaningOf[R any](r *Response[R]) produceerr.Meaning {
-	if r.Lost {
+// meaning returns what the batch's last response means.
+func (b *batch[R]) meaning() produceerr.Meaning {
+	r := produceerr.Response{Code: b.response.Code, Offset: b.response.Offset}
+	switch {
+	case b.response.Lost:
 		return produceerr.Meaning{Offset: -1}
+	case b.Origin == Claimed:
+		r.Slot = produceerr.Mixed
 	}
-	return produceerr.Of(produceerr.Response{Code: r.Code, Offset: r.Offset})
+	return produceerr.Of(r)
 }
 
 func (w *Writer[T, R]) willRetry(r *Response[R]) bool {
@@ -115,11 +121,14 @@ const maxRefusedIDs = 3
 
 // decide handles the oldest batch, which has failed. Nothing is in flight.
 func (w *Writer[T, R]) decide(b *batch[R]) {
-	m := meaningOf(&b.response)
+	m := b.meaning()
 	isRefusal := m.Cause == produceerr.Records || m.Cause == produceerr.Topic
 	switch {
 	case w.willRetry(&b.response):
 		w.rewind()
+	case b.Origin == Claimed:
+		w.learnLimit(b)
+		w.answerOldest(b.outcome())
 	case !isRefusal && !m.AboutSequences():
 		w.Fail(b.response)
 	case b.Origin == Refill:
@@ -160,7 +169,7 @@ func (w *Writer[T, R]) rewind() {
 // refuseStamp handles an error about the producer id, the epoch or the sequence number of the oldest batch.
 func (w *Writer[T, R]) refuseStamp(b *batch[R]) {
 	// A broker takes the first batch of any new epoch, unless it has something against the producer id.
-	if b.Stamp.First == 0 && !b.inDoubt || meaningOf(&b.response).Cause == produceerr.ProducerID {
+	if b.Stamp.First == 0 && !b.inDoubt || b.meaning().Cause == produceerr.ProducerID {
 		w.needsID = true
 		w.refusedIDs++
 	}
@@ -190,16 +199,26 @@ func (w *Writer[T, R]) refuseJoined(b *batch[R]) {
 	}
 	if kept == 0 {
 		halve(parts)
-	}
-	if produceerr.IsTooLarge(refused.response.Code) {
-		w.maxBytes = 0
-		for i := range parts {
-			w.maxBytes += parts[i].Bytes / 2
+	} else { // newer parts may be refused, too, so they must not hold these up again and again
+		for i := kept; i < len(parts); i++ {
+			parts[i].MaxParts = len(parts) - kept
 		}
 	}
+	w.learnLimit(&refused)
 	w.parts.drop(kept)
 	w.stamped -= kept
 	w.unstamp()
+}
+
+// learnLimit makes the next batches smaller, if the oldest one was too large.
+func (w *Writer[T, R]) learnLimit(b *batch[R]) {
+	if !produceerr.IsTooLarge(b.response.Code) {
+		return
+	}
+	w.maxBytes = 0
+	for _, p := range w.parts.all()[:b.Parts] {
+		w.maxBytes += p.Bytes / 2
+	}
 }
 
 // unstamp makes all parts wait for a new epoch. That includes a stored batch: it would otherwise lie before an
@@ -230,7 +249,8 @@ func (w *Writer[T, R]) answer(p *Part[T], b *batch[R], o Outcome) {
 	w.answers = append(w.answers, Answer[T, R]{Of: p.Of, Outcome: o, Response: b.response, Before: p.Before, Joined: b.Parts > 1, Resent: b.resent})
 }
 
-// Fail gives all parts an error. Responses that come later are ignored.
+// Fail gives all parts an error. Responses that come later are ignored. While the filter has parts, only its batch fails.
+// The caller must then call Fail again after Release.
 func (w *Writer[T, R]) Fail(r Response[R]) {
 	if len(w.parts.all()) == 0 {
 		return
@@ -250,7 +270,11 @@ func (w *Writer[T, R]) Fail(r Response[R]) {
 		w.usable = w.usable && b.Origin != Fresh
 		fail(w.parts.all()[:b.Parts], b.outcome())
 	}
-	fail(w.parts.all(), NotStored)
+	if w.held == 0 {
+		fail(w.parts.all(), NotStored)
+	} else if p := w.parts.all()[:1]; p[0].Origin == Claimed {
+		fail(p, NotStored)
+	}
 	clear(w.batches)
 	w.batches, w.stamped = w.batches[:0], 0
 	w.searching, w.failing, w.trustedUntil = false, true, 0

@@ -18,6 +18,7 @@ type small struct {
 	losses     int  // of all producers' states
 	kills      int  // of Oncegate
 	unreadable bool // the user lacks READ
+	ruled      uint // a bit for each part that is under a rule
 	bug        bug
 }
 
@@ -32,6 +33,8 @@ const (
 	gapIsProof
 	doubtIgnored
 	storedStays
+	slotUsedAgain
+	refusalForAll
 )
 
 const (
@@ -84,13 +87,15 @@ type world struct {
 	log      []write
 	states   map[int64][]write // the broker's last batches of each producer
 
-	mayDouble bool // a fault has struck that no producer can hide
-	found     string
+	mayDouble     bool // a fault has struck that no producer can hide
+	mayHaveFailed bool // parts have failed whose slot is in doubt; only their ids know that
+	filter        filter
+	found         string
 }
 
 func (s small) start() *world {
 	w := &world{small: s, nextID: 1, epoch: -1, states: map[int64][]write{}, notes: make([]note, s.parts), outcomes: make([]Outcome, s.parts)}
-	w.w.Retries = true
+	w.w.Retries, w.filter.slot.ProducerID = true, firstSlotID
 	return w
 }
 
@@ -136,6 +141,9 @@ func (w *world) key() string {
 	c := &w.w
 	put(w.faults, w.restarts, w.losses, w.kills, w.added, int(w.nextID), int(w.epoch), c.stamped, c.refusedIDs)
 	flags(w.mayDouble, c.usable, c.searching, c.failing, c.needsID, c.trustedUntil > 0)
+	flags(w.mayHaveFailed, w.filter.hasPut)
+	put(c.held, int(w.filter.result.Outcome), int(w.filter.result.Response.Code), len(w.filter.result.Response.Invalid))
+	stamp(w.filter.slot)
 	stamp(c.next)
 	stamp(c.trusted)
 	for _, o := range w.outcomes {
@@ -159,6 +167,9 @@ func (w *world) key() string {
 	writes(w.strays)
 	writes(w.log)
 	for id := range w.nextID + 1 {
+		writes(w.states[id])
+	}
+	for id := int64(firstSlotID); id <= w.filter.slot.ProducerID; id++ {
 		writes(w.states[id])
 	}
 	return string(k)
@@ -197,11 +208,15 @@ func (w *world) actions() (all []model.Action) {
 		}
 		w.kill()
 	})
-	return all
+	return append(all, w.filterActions()...)
 }
 
 func (w *world) add() {
-	w.w.Add(Part[int]{Of: w.added, Records: 1, Bytes: 100, Remembered: alwaysRemembers})
+	p := Part[int]{Of: w.added, Records: 1, Bytes: 100, Remembered: alwaysRemembers}
+	if w.ruled&(1<<w.added) != 0 {
+		p.Origin = Filtered
+	}
+	w.w.Add(p)
 	w.added++
 }
 
@@ -224,6 +239,10 @@ func (w *world) send() {
 	plan := w.plan()
 	x := write{ticket: w.w.Send(plan, 0), stamp: plan.Parts[0].Stamp}
 	for _, p := range plan.Parts {
+		if p.Of == ownBatch {
+			x.parts = w.filter.held
+			continue
+		}
 		x.parts += string(rune(p.Of))
 		w.notes[p.Of] = note{p.Stamp, p.Before, true}
 	}
@@ -388,6 +407,10 @@ func (w *world) kill() {
 func (w *world) collect() {
 	log := w.records()
 	for _, a := range w.w.Answers() {
+		if a.Of == ownBatch {
+			w.filter.result = a
+			continue
+		}
 		w.notes[a.Of] = note{}
 		if a.Outcome == Unstamped {
 			continue
@@ -400,9 +423,9 @@ func (w *world) collect() {
 		switch {
 		case a.Outcome == Stored && !slices.Contains(log, a.Of):
 			w.found = fmt.Sprint("lost: a success, but no record, for part ", a.Of)
-		case a.Outcome == Stored && a.Response.Offset >= 0 && (at >= len(log) || log[at] != a.Of):
+		case a.Outcome == Stored && !a.Filtered && a.Response.Offset >= 0 && (at >= len(log) || log[at] != a.Of):
 			w.found = fmt.Sprint("a wrong offset for part ", a.Of)
-		case a.Outcome == Stored:
+		case a.Outcome == Stored, a.Filtered:
 		case a.Response.Code == codeInvalid && a.Of+1 != w.invalid && w.nextID == 1:
 			w.found = fmt.Sprint("another part's error for part ", a.Of)
 		}
@@ -425,7 +448,7 @@ func (w *world) fault() string {
 		switch {
 		case first != last && !w.mayDouble:
 			return fmt.Sprint("twice: part ", part)
-		case outcome == NotStored && first >= 0 && !w.mayDouble:
+		case outcome == NotStored && first >= 0 && !w.mayDouble && !w.mayHaveFailed:
 			return fmt.Sprint("stored after all: part ", part)
 		case outcome != Stored:
 		case last < newest:

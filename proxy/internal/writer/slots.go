@@ -1,0 +1,135 @@
+package writer
+
+import (
+	"github.com/oncegate/oncegate/internal/sequence"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
+)
+
+// Ids are claimed for a slot before its batch is written, and whoever meets them may fill that slot. So a slot never
+// gets other records, and its epoch is never raised. If nobody knows what a slot holds, or it stays empty, the partition
+// goes on with another producer id. The writers of a connection share these ids, too, but never with plain batches.
+
+// slotsOf names a partition in every cluster.
+type slotsOf struct {
+	topic [16]byte
+	index int32
+}
+
+// nextSlot is a producer's next slot in a partition.
+type nextSlot struct {
+	first   int32
+	isTaken bool
+}
+
+// HasSlots reports whether EnsureSlots has succeeded.
+func (s *Set) HasSlots() bool {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	return s.slotProducer != nil
+}
+
+// EnsureSlots gives the set its first producer id for slots. It is like EnsureProducer.
+func (s *Set) EnsureSlots(confirmed map[uint32]struct{}, lease func() (Lease, error)) error {
+	p, err := s.takeProducer(&s.cfg.slotPool, confirmed, lease)
+	if err != nil {
+		return err
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if s.writers == nil {
+		s.start()
+	}
+	s.slotProducer = p
+	return nil
+}
+
+// NewSlot returns an empty slot that nobody else gets. It may wait for a producer id. The partition gets no other slot
+// of that producer id until PassSlot is called.
+func (j *Job) NewSlot() (slot core.Stamp, err error) {
+	s := j.set
+	for {
+		s.conn.Lock()
+		slot, isTaken := j.takeSlot()
+		if !isTaken && s.slotLease == nil {
+			s.leaseForSlots(j.To.Topic)
+		}
+		lease := s.slotLease
+		s.conn.Unlock()
+		if isTaken {
+			return slot, nil
+		}
+		select {
+		case <-j.ctx.Done():
+			return slot, j.ctx.Err()
+		case <-lease.done:
+		}
+		if lease.err != nil {
+			return slot, lease.err
+		}
+		j.leased = lease.producer
+	}
+}
+
+// takeSlot takes the next slot of the writer's producer id, or else of the set's newest.
+func (j *Job) takeSlot() (slot core.Stamp, ok bool) {
+	s, w, at := j.set, j.writer, slotsOf{j.To.TopicID, j.To.Index}
+	for _, p := range []*producer{w.slotProducer, s.slotProducer} {
+		if p == nil {
+			continue
+		}
+		next := p.slots[at]
+		// A topic id proves that the cluster is still the one that has stored the earlier slots.
+		isUsable := next.first > 0 && p == w.slotProducer || p == j.leased || s.isValid(p) && len(p.slots) < maxLeft
+		if isUsable && !next.isTaken {
+			w.slotProducer, p.slots[at] = p, nextSlot{next.first, true}
+			return core.Stamp{ProducerID: p.ID, Epoch: p.Epoch, First: next.first}, true
+		}
+	}
+	return slot, false
+}
+
+// PassSlot records that a slot holds so many records. With 0, it gives back a slot from NewSlot for which nothing
+// was claimed or written. It ignores the slots of other producer ids than the writer's.
+func (j *Job) PassSlot(partition int32, slot core.Stamp, records int32) {
+	j.set.conn.Lock()
+	defer j.set.conn.Unlock()
+	p, at := j.writer.slotProducer, slotsOf{j.To.TopicID, partition}
+	if p == nil || p.ID != slot.ProducerID || p.slots[at] != (nextSlot{slot.First, true}) {
+		return
+	}
+	p.slots[at] = nextSlot{first: sequence.Add(slot.First, records)}
+	if slot.First == 0 && records > 0 {
+		p.storedIn[j.To.Topic], p.checked = true, 0
+	}
+}
+
+// slotLease is a request for a producer id, for which several jobs may wait.
+type slotLease struct {
+	done     chan struct{}
+	producer *producer
+	err      error
+}
+
+// leaseForSlots begins to get the set another producer id for slots. topic is the handle of one that exists.
+func (s *Set) leaseForSlots(topic uint32) {
+	l := &slotLease{done: make(chan struct{})}
+	s.slotLease = l
+	s.background(func() {
+		defer close(l.done)
+		l.producer, l.err = s.newProducer(func() (Lease, error) { return s.lease(topic) })
+		s.conn.Lock()
+		defer s.conn.Unlock()
+		s.slotLease = nil
+		if l.err == nil {
+			s.slotProducer = l.producer
+		}
+	})
+}
+
+// releaseSlots puts the set's newest producer for slots into the pool. The lock is held.
+func (s *Set) releaseSlots() {
+	if p := s.slotProducer; p != nil && len(p.slots) < maxLeft {
+		s.cfg.slotPool.put(p)
+	}
+	s.slotProducer = nil
+}
