@@ -11,10 +11,18 @@ type message struct {
 	content   uint64    // a digest of record key, value and headers
 	recordKey string
 	timestamp int64
+	// at is where a message of the topic is. For a letter it is where its first copy was, if that is known.
+	at place
 	// ruleIDs are its ids under the rules that have skipped letters. They are set only if the topic
 	// is compacted. A letter has only the id under its own rule, which is also the id of its first
 	// copy.
 	ruleIDs [][2]uint64
+}
+
+// place is a position in the topic. Its offset is −1 if it is not known.
+type place struct {
+	partition int32
+	offset    int64
 }
 
 func (m message) hasID() bool { return m.id != [2]uint64{} }
@@ -33,6 +41,7 @@ const (
 	restored choice = iota
 	known
 	outdated
+	overtaken // it is known, and a message that was sent before it is put back
 )
 
 // chooser decides which letters are put back. Call expect for all letters, then stored for the
@@ -42,17 +51,20 @@ const (
 // On a compacted topic, each record key must end with the value that was sent last. So a letter
 // stays out unless it is certainly later than the stored message. It also stays out if compaction
 // has removed its first copy: it may be a true repeat of that copy, or its record key may have been
-// deleted. Once a letter is put back, the later letters with its record key are put back too.
+// deleted. Once a letter is put back, the later letters with its record key are put back too, unless
+// they are repeats. A repeat is never put back, however late it came.
 type chooser struct {
 	compacted bool
 	// byContent means that the id consists of record key and content. On a compacted topic, a letter
 	// with a known id may then be a return to an earlier value.
 	byContent bool
 
-	isStored map[[2]uint64]bool
-	hasFirst map[[2]uint64]bool // by the rule's id
-	hasEqual map[uint64]bool    // by content
-	rows     map[string]*row    // by record key, if the topic is compacted
+	isStored  map[[2]uint64]bool
+	hasFirst  map[[2]uint64]bool // by the rule's id
+	hasPlace  map[place]bool     // of the first copies
+	stayedOut map[[2]uint64]bool // the ids of the outdated letters
+	hasEqual  map[uint64]bool    // by content
+	rows      map[string]*row    // by record key, if the topic is compacted
 }
 
 // row is what a compacted topic holds for a record key.
@@ -67,6 +79,8 @@ func newChooser(compacted, byContent bool) *chooser {
 		byContent: byContent,
 		isStored:  make(map[[2]uint64]bool),
 		hasFirst:  make(map[[2]uint64]bool),
+		hasPlace:  make(map[place]bool),
+		stayedOut: make(map[[2]uint64]bool),
 		hasEqual:  make(map[uint64]bool),
 		rows:      make(map[string]*row),
 	}
@@ -80,6 +94,7 @@ func (c *chooser) expect(m message) {
 	}
 	if c.compacted {
 		c.rows[m.recordKey] = &row{last: message{timestamp: math.MinInt64}}
+		c.hasPlace[m.at] = false
 	}
 	for _, id := range m.ruleIDs {
 		c.hasFirst[id] = false
@@ -99,6 +114,9 @@ func (c *chooser) stored(m message) {
 			c.hasFirst[id] = true
 		}
 	}
+	if _, expected := c.hasPlace[m.at]; expected {
+		c.hasPlace[m.at] = true
+	}
 	if r := c.rows[m.recordKey]; r != nil {
 		r.last = m
 	}
@@ -113,9 +131,12 @@ func (c *chooser) choose(m message) choice {
 	case r == nil:
 	case m.hasID() && m.id == r.last.id, isKnown && !r.restored && !c.byContent:
 		return known
-	case !isKnown && !slices.ContainsFunc(m.ruleIDs, func(id [2]uint64) bool { return c.hasFirst[id] }):
-		return outdated
-	case !r.restored && !m.isLater(r.last):
+	case isKnown && !c.byContent:
+		return overtaken
+	case !isKnown && !c.hasFirstCopy(m), !r.restored && !m.isLater(r.last), c.stayedOut[m.id]:
+		if m.hasID() && !c.byContent {
+			c.stayedOut[m.id] = true
+		}
 		return outdated
 	default:
 		*r = row{last: m, restored: true}
@@ -125,6 +146,13 @@ func (c *chooser) choose(m message) choice {
 		c.hasEqual[m.content] = true
 	}
 	return restored
+}
+
+// hasFirstCopy reports whether the topic still has the message because of which a letter was left out. A letter that an
+// earlier run has put back has the same id under the rule, but another place.
+func (c *chooser) hasFirstCopy(m message) bool {
+	hasID := slices.ContainsFunc(m.ruleIDs, func(id [2]uint64) bool { return c.hasFirst[id] })
+	return hasID && (m.at.offset < 0 || c.hasPlace[m.at])
 }
 
 // differs reports whether the topic has no message that equals a letter.

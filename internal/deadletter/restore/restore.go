@@ -36,6 +36,7 @@ type Result struct {
 	Known     int // the topic or an earlier letter has their id
 	Different int // those of Known that equal no message in the topic
 	Undecided int // those of Different that a rule with the job's own identity has left out
+	Overtaken int // those of Known that came after a letter which is put back for their record key, on a compacted topic
 	Outdated  int // the topic is compacted, and their record key may have a later message
 	Misplaced int // they name a partition that the topic does not have
 	Foreign   int // they belong to other topics, or Oncegate has not written them
@@ -72,6 +73,9 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 			return nil
 		}
 		switch c.choose(m) {
+		case overtaken:
+			current.Overtaken++
+			fallthrough
 		case known:
 			current.Known++
 			if c.differs(m) {
@@ -150,7 +154,7 @@ func (j *Job) survey(ctx context.Context, c *chooser) error {
 			return err
 		}
 		for i, m := range read {
-			m.timestamp = b.Entries[i].Timestamp
+			m.timestamp, m.at = b.Entries[i].Timestamp, place{b.Partition, b.Entries[i].Offset}
 			for _, ids := range byRule {
 				m.ruleIDs = append(m.ruleIDs, ids[i].Key)
 			}
@@ -190,6 +194,7 @@ func (j *Job) eachLetter(ctx context.Context, f func(*deadletter.Letter, message
 			if ids := byRule[letters[i].Rule]; ids != nil && ids[i].Key != (keys.Key{}) {
 				read[i].ruleIDs = [][2]uint64{ids[i].Key}
 			}
+			read[i].at = place{letters[i].FirstPartition, letters[i].FirstOffset}
 			err = f(&letters[i], read[i])
 		}
 		if err != nil {
