@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// maxUnknown is how many unknown schema ids one Reader may look up. After that it stops asking the
+// maxUnknown is how often one Reader may look up an unknown schema id. After that it stops asking the
 // registry, so that a batch of garbage does not cause a request for each record.
 const maxUnknown = 16
 
@@ -58,7 +58,9 @@ func (r *Reader) compareWithPrefix(rec *Record, paths []path) (Why, error) {
 	why, err := r.scanByPrefix(rec.Value, paths)
 	w.knownOnly = false
 	if w.unknown > unknown && (why == UnknownSchema || why == ApicurioID) {
-		r.Registry.falsePrefixes.add(source)
+		for range w.unknown - unknown {
+			r.Registry.falsePrefixes.add(source)
+		}
 		w.unknown = unknown
 	}
 	switch {
@@ -206,7 +208,7 @@ func (r *Reader) avroSchema(id schemaID) (*avroType, Why, error) {
 	case got.schema != nil:
 		w.schema, w.schemaID = got.schema, id
 	case waited:
-		w.unknown++
+		w.unknown += 1 + got.again
 	}
 	return got.schema, got.why, nil
 }

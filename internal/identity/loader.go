@@ -19,6 +19,7 @@ type loaded struct {
 	bytes  int       // its memory; 0 if the schema may still be registered
 	digest digest    // of its texts
 	reach  reach     // only for a schema in reserve
+	again  int       // how often it was requested again in vain; see loadNew
 }
 
 // digest stands for the texts of a schema and of those that it refers to.

@@ -36,7 +36,7 @@ const (
 	entryBytes     = 1024     // the minimum size that an entry counts for
 	maxRequests    = 8        // at a time
 
-	// How long a result is cached if it may change. An id may be registered later, or reach this
+	// How long a result is cached at most if it may change. An id may be registered later, or reach this
 	// server late.
 	unknownTTL = 5 * time.Second
 	failureTTL = time.Second
@@ -63,12 +63,15 @@ type Registry struct {
 	shared  map[digest]*sharedSchema // the schemas of the known entries
 	queues  queues
 	first   int // the server that answered last
+
+	impatient map[string]time.Time // by topic: until when its requests don't wait; see loadNew
 }
 
 // entry is the result for one schema id. Registry.mu guards it. done is closed when the first
 // result arrives.
 type entry struct {
 	id    schemaID
+	since time.Time // of the first request; an entry that replaces an expired one keeps it
 	done  chan struct{}
 	got   loaded
 	err   error
@@ -102,6 +105,7 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 		timeout:    timeout,
 		requests:   make(chan struct{}, maxRequests),
 		largeTurns: make(chan struct{}, 1),
+		impatient:  make(map[string]time.Time),
 		queues:     make(queues),
 		entries:    make(map[schemaID]*entry),
 		shared:     make(map[digest]*sharedSchema),
@@ -200,9 +204,13 @@ func (r *Registry) lookUp(id schemaID, mayAsk bool) *entry {
 	case (e == nil || expired) && !mayAsk:
 		return nil
 	case e == nil || expired:
-		e = &entry{id: id, done: make(chan struct{})}
+		since, load := time.Now(), r.loadNew
+		if expired && e.err == nil {
+			since, load = e.since, r.load
+		}
+		e = &entry{id: id, since: since, done: make(chan struct{})}
 		r.entries[id] = e
-		go r.fetch(e, r.queues.join(id.topic)) // others may wait for it, so it does not end with the caller's context
+		go r.fetch(e, r.queues.join(id.topic), load) // others may wait for it, so it does not end with the caller's context
 	}
 	return e
 }
@@ -217,10 +225,17 @@ func (r *Registry) load(id schemaID, q *queue) (got loaded, err error) {
 			return loaded{}, errQueueFull
 		}
 	}
+	var asked *server
 	err = r.request(r.ctx, func(ctx context.Context, s *server) (err error) {
+		asked = s
 		got, err = loadFrom(ctx, s, id, r.largeTurns)
 		return err
 	})
+	if err == nil && got.mayBeLate() {
+		if other, ok := r.askOthers(id, asked); ok {
+			return other, nil
+		}
+	}
 	return got, err
 }
 
@@ -277,8 +292,8 @@ func (r *Registry) release(e *entry) {
 }
 
 // fetch gets the first result for an entry, when it is its turn in q.
-func (r *Registry) fetch(e *entry, q *queue) {
-	got, err := r.load(e.id, q)
+func (r *Registry) fetch(e *entry, q *queue, load func(schemaID, *queue) (loaded, error)) {
+	got, err := load(e.id, q)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.queues.leave(e.id.topic)
@@ -297,7 +312,7 @@ func (r *Registry) fetch(e *entry, q *queue) {
 	case err != nil:
 		ttl = failureTTL
 	case got.bytes == 0:
-		ttl = unknownTTL
+		ttl = min(max(minUnknownTTL, time.Since(e.since)), unknownTTL)
 	case got.schema != nil:
 		s, limit = &r.known, maxCachedBytes
 		r.share(e)
@@ -334,13 +349,18 @@ func (r *Registry) request(ctx context.Context, send func(context.Context, *serv
 		i = (first + i) % len(r.servers)
 		err = r.requestFrom(ctx, r.servers[i], send)
 		if err == nil {
-			r.mu.Lock()
-			r.first = i
-			r.mu.Unlock()
+			r.prefer(i)
 			return nil
 		}
 	}
 	return fmt.Errorf("%w: %w", ErrRegistry, err)
+}
+
+// prefer lets the next request begin with server i.
+func (r *Registry) prefer(i int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.first = i
 }
 
 func (r *Registry) requestFrom(ctx context.Context, s *server, send func(context.Context, *server) error) error {
@@ -349,7 +369,9 @@ func (r *Registry) requestFrom(ctx context.Context, s *server, send func(context
 	select {
 	case r.requests <- struct{}{}:
 		defer func() { <-r.requests }()
-		return send(ctx, s)
+		err := send(ctx, s)
+		s.noteResult(err)
+		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}

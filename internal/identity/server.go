@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/origin"
@@ -24,6 +25,8 @@ type server struct {
 	apicurio  string // the URL below which Apicurio has its APIs; empty for other registries
 	client    *http.Client
 	authorize func(*http.Request) error
+
+	avoidedUntil atomic.Int64 // in Unix nanoseconds; see avoidedFor
 }
 
 // apicurioURL matches the URL of Apicurio's Confluent-compatible API.
