@@ -10,7 +10,7 @@ import (
 )
 
 // Probe returns an error if Oncegate can't use the store. It claims a few random ids, and frees them again.
-// Unlike Open, it does not write sinceName.
+// Unlike Open, it does not write sinceName. It warns of a store that a crash would empty.
 func Probe(ctx context.Context, cfg Config) (err error) {
 	s := &backend{cfg: cfg}
 	s.near, err = newNear(0)
@@ -35,5 +35,8 @@ func Probe(ctx context.Context, cfg Config) (err error) {
 	for _, refusal := range s.refusals.Range {
 		err = cmp.Or(err, refusal.(error))
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.checkDurability(ctx)
 }

@@ -70,9 +70,14 @@ func isFinal(err error) bool {
 	case "CROSSSLOT", "WRONGTYPE", "NOPERM":
 		return true
 	case "ERR": // many temporary errors begin with it too, such as too many clients
-		return strings.HasPrefix(text, "unknown command") || strings.Contains(text, "WRONGTYPE") || strings.Contains(text, "user executing the script")
+		return strings.HasPrefix(text, "unknown command") || strings.Contains(text, "WRONGTYPE") || isScriptDenied(text)
 	}
 	return false
+}
+
+// isScriptDenied reports whether an ACL forbids a command in a script, in the words of Redis 7.0 or of later ones.
+func isScriptDenied(text string) bool {
+	return strings.Contains(text, "user executing the script") || strings.Contains(text, "ACL failure in script")
 }
 
 // isTooOld reports whether a server does not understand the command of a claim. Its version number is no

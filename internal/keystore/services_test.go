@@ -218,3 +218,43 @@ func TestEvictionThatIsNotTold(t *testing.T) {
 		t.Errorf("the log has %v", s.logs.All())
 	}
 }
+
+func TestProbeWarnsOfAStoreThatACrashEmpties(t *testing.T) {
+	t.Parallel()
+	if redis.Chosen() == redis.Kvrocks {
+		t.Skip("Kvrocks always keeps its data on disk")
+	}
+	server := redis.Start(t)
+	try := func(addr, want string) {
+		t.Helper()
+		if doubts, err := probe(t, addr); err != nil || doubts != want {
+			t.Errorf("got %q, %v; want %q", doubts, err, want)
+		}
+	}
+	try(server.Addr, "")
+	server.Do(t, "config", "set", "appendonly", "no")
+	try(server.Addr, losesIDsText)
+	try(hiding(t, server, "aof_enabled"), durabilityUnknownText)
+	redis.Start(t).Follow(t, server)
+	try(server.Addr, "")
+}
+
+// refusal is an error that a server has sent.
+type refusal string
+
+func (r refusal) Error() string { return string(r) }
+
+func (refusal) RedisError() {}
+
+func TestAScriptThatAnACLForbidsIsRefusedForGood(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[refusal]bool{
+		"ERR The user executing the script can't run this command or subcommand":              true,
+		"ERR ACL failure in script: User default has no permissions to run the 'del' command": true,
+		"ERR max number of clients reached":                                                   false,
+	} {
+		if isFinal(text) != want {
+			t.Errorf("%s: want %t", text, want)
+		}
+	}
+}
