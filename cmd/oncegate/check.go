@@ -215,6 +215,7 @@ func planOf(cfg *config.Config, report *check.Report) check.Plan {
 		} else if id.Has(identity.KindKey) {
 			report.Note(fmt.Sprintf("the rule for %s has the identity key, which is not the record key", r.Topics), identity.KeyMeaning)
 		}
+		compare, _ := identity.Parse(r.Compare) // nil if the rule has none
 		plan.Rules = append(plan.Rules, check.Rule{
 			Topics:          string(r.Topics),
 			Has:             r.Topics.Has,
@@ -225,6 +226,7 @@ func planOf(cfg *config.Config, report *check.Report) check.Plan {
 			Window:          r.Window,
 			RejectMissing:   r.RejectMissing,
 			OnCompacted:     r.OnCompacted,
+			Compare:         compare,
 			RejectConflicts: r.RejectConflicts,
 			DropConflicts:   r.DropConflicts,
 			DeadLetter:      r.DeadLetter,

@@ -49,6 +49,7 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 			Window:          r.Window,
 			RejectConflicts: r.RejectConflicts,
 			RejectMissing:   r.RejectMissing,
+			Compare:         r.Compare,
 		}
 		if r.OnCompacted {
 			rules[i].Parts += records.EnforceCompacted

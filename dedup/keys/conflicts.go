@@ -3,14 +3,14 @@ package keys
 import "slices"
 
 // A record conflicts if its id is known with other content. Usually it is skipped like any repeat. But a
-// record that has a Fine (an "exact" record) must never be acknowledged for other content. Its whole batch
+// record whose rule refuses conflicts (an "exact" record) must never be acknowledged for other content. Its whole batch
 // is refused, before anything is claimed or written for it.
 //
 // That also holds if the id is only pending. Otherwise the record could fill the slot first. The
 // broker would then acknowledge the other batch, too, since it does not compare contents.
 
 // Fine holds 48 more bits of the digest of a record's content; Record.Sum holds the other 16. The zero
-// Fine means that these bits are not known.
+// Fine means that these bits are not known. If Sum is 0, Fine is a digest of some parts; see OfParts.
 type Fine [6]byte
 
 // Exact returns the Sum and the Fine for a digest of a record's content. Neither is zero.
@@ -22,7 +22,9 @@ func Exact(digest uint64) (sum uint16, fine Fine) {
 }
 
 // IsExact reports whether the record must be refused if it conflicts.
-func (r *Record) IsExact() bool { return r.Fine != Fine{} }
+func (r *Record) IsExact() bool {
+	return r.Fine != Fine{} && (r.Sum != 0 || r.Fine.head()&exactBit != 0)
+}
 
 // At returns the place of the record at an offset of a partition.
 func (r *Record) At(partition int32, offset int64) Place {
@@ -31,8 +33,11 @@ func (r *Record) At(partition int32, offset int64) Place {
 
 // Differs reports whether the record's content is certainly different from that of the stored record.
 func (r *Record) Differs(from Place) bool {
-	if r.Sum == 0 || from.Sum == 0 {
+	if !r.isComparable(from) {
 		return false
+	}
+	if r.Sum == 0 {
+		return [4]byte(r.Fine[2:]) != [4]byte(from.Fine[2:])
 	}
 	bothExact := r.IsExact() && from.Fine != Fine{}
 	return r.Sum != from.Sum || bothExact && r.Fine != from.Fine
@@ -64,13 +69,13 @@ func (t *Table) Refuses(batch []Record) *Refusal {
 		if _, seen := listed[c]; c != nil && !seen {
 			listed[c] = false
 			for n := range c.records {
-				if claimed := &c.records[n]; claimed.Sum != 0 {
+				if claimed := &c.records[n]; coverageOf(claimed.Sum, claimed.Fine) != noDigest {
 					first[claimed.Key] = claimed
 				}
 			}
 		}
 		original, stored := t.original(r)
-		if !stored || c != nil || original.Sum == 0 {
+		if !stored || c != nil || !r.isComparable(original) {
 			if first[r.Key] == nil {
 				first[r.Key] = r
 			}
@@ -100,9 +105,17 @@ func hasExact(all []Record) bool {
 	return false
 }
 
-// writesExact reports whether one of the records that a verdict writes is exact.
-func (v *Verdict) writesExact(batch []Record) bool {
-	return slices.ContainsFunc(v.Write, func(i int) bool { return batch[i].IsExact() })
+// hasOtherRule reports whether the verdict's records and those of its claim were checked for conflicts in different
+// ways: only one side is exact, or both are, but about other parts.
+func (v *Verdict) hasOtherRule(batch []Record) bool {
+	written := slices.IndexFunc(v.Write, func(i int) bool { return batch[i].IsExact() })
+	if written < 0 {
+		return hasExact(v.Claim.records)
+	}
+	r := &batch[v.Write[written]]
+	return !slices.ContainsFunc(v.Claim.records, func(claimed Record) bool {
+		return claimed.IsExact() && r.isComparable(claimed.At(0, -1))
+	})
 }
 
 // Repeat is a record that is skipped.

@@ -35,7 +35,7 @@ type Memory struct {
 	droppedAt int64 // when the newest id was stored that was dropped
 }
 
-// NewMemory returns a memory for up to room ids. Each id takes KeyBytes. Once an exact record is added,
+// NewMemory returns a memory for up to room ids. Each id takes KeyBytes. Once a record with a Fine is added,
 // each id also takes the size of a Fine.
 func NewMemory(room int, now int64) *Memory {
 	// No entry has the number 0. One is spare: an id is added before the oldest one is forgotten.
@@ -149,7 +149,7 @@ func (m *Memory) add(t *Topic, rec *Record, partition int32, offset int64) {
 	older := m.newest(*head)
 	m.entries[n].set(&rec.Key, partition, offset, rec.Sum, older)
 	*head = *head ^ older | m.bit(&rec.Key) | n
-	if m.fines == nil && rec.IsExact() {
+	if m.fines == nil && rec.Fine != (Fine{}) {
 		m.fines = make([]Fine, len(m.entries))
 	}
 	if m.fines != nil {

@@ -15,8 +15,9 @@ type Record struct {
 	// Mark is a digest by which the record is recognised in the log (see Table.Found).
 	Mark uint64
 	Sum  uint16 // a digest of the content, 0 if it does not matter
-	// Fine is a longer Sum: a finer digest of the content. It is set only with conflict=reject. A record that has
-	// one is refused if its id is known with other content. This package calls such a record "exact".
+	// Fine is a longer Sum: a finer digest of the content. With conflict=reject, a record has both. It is then
+	// refused if its id is known with other content. This package calls such a record "exact". With compare=, a
+	// record has only a Fine, which also says whether it is exact; see OfParts.
 	Fine Fine
 }
 
@@ -164,8 +165,8 @@ func (t *Table) Knows(batch []Record) bool {
 
 // Verdict says what to do with a batch.
 type Verdict struct {
-	// Refusal is set if the batch must be refused, and then no other field is set. It is nil unless the records have
-	// a Fine digest.
+	// Refusal is set if the batch must be refused, and then no other field is set. It is nil unless the records are
+	// exact.
 	Refusal *Refusal
 	// Claim says into which slot some of the records must be written. It is nil if all records
 	// are stored already.
@@ -216,7 +217,7 @@ func (t *Table) claimAll(batch []Record, newSlot Slot, noneStored bool) Verdict 
 	v := Verdict{Write: make([]int, 0, len(batch)), Sure: true, Last: true}
 	claim := &Claim{Slot: newSlot, records: make([]Record, 0, len(batch)), writers: 1}
 	t.pending.grow(len(batch))
-	var sums map[Key]uint16 // made only if an id comes twice
+	var firsts map[Key]*Record // made only if an id comes twice
 	for i := range batch {
 		r := &batch[i]
 		if !noneStored {
@@ -229,10 +230,10 @@ func (t *Table) claimAll(batch []Record, newSlot Slot, noneStored bool) Verdict 
 		if r.Key != (Key{}) {
 			wasFree := t.pending.set(r.Key, claim)
 			if !wasFree { // the id comes twice in this batch
-				if sums == nil {
-					sums = firstSums(batch)
+				if firsts == nil {
+					firsts = firstRecords(batch)
 				}
-				v.addRepeat(batch, i, Place{Partition: newSlot.Partition, Offset: -1, Sum: sums[r.Key]}) // so the batch has no offset
+				v.addRepeat(batch, i, firsts[r.Key].At(newSlot.Partition, -1)) // so the batch has no offset
 				continue
 			}
 			claim.records = append(claim.records, *r)
@@ -248,13 +249,13 @@ func (t *Table) claimAll(batch []Record, newSlot Slot, noneStored bool) Verdict 
 	return v
 }
 
-// firstSums returns the Sum of the first record with each id.
-func firstSums(batch []Record) map[Key]uint16 {
-	sums := make(map[Key]uint16, len(batch))
+// firstRecords returns the first record with each id.
+func firstRecords(batch []Record) map[Key]*Record {
+	firsts := make(map[Key]*Record, len(batch))
 	for i := len(batch) - 1; i >= 0; i-- {
-		sums[batch[i].Key] = batch[i].Sum
+		firsts[batch[i].Key] = &batch[i]
 	}
-	return sums
+	return firsts
 }
 
 // addRepeat records that record i is stored already.
@@ -319,7 +320,7 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 	}
 	// If the rule has changed, batches with the same ids may have had other content.
 	writesAll := len(v.Write) == len(c.records)
-	if writesAll && v.writesExact(batch) != hasExact(c.records) {
+	if writesAll && v.hasOtherRule(batch) {
 		c.taken = true
 	}
 	// Every batch that was ever sent to the slot holds some of the claim's records. If one with
@@ -399,7 +400,7 @@ func (t *Table) store(c *Claim, r *Record, offset int64) {
 // and can't be any more, since the slot is full.
 func (t *Table) Found(c *Claim, marks []uint64, offset int64) { t.found(c, marks, nil, offset) }
 
-// Holds is like Found, but takes the records that the log holds in the slot. Exact records get their
+// Holds is like Found, but takes the records that the log holds in the slot. Records with a Fine get their
 // content from there, since it may differ from the content for which the id was claimed.
 func (t *Table) Holds(c *Claim, logged []Record, offset int64) {
 	marks := make([]uint64, len(logged))
@@ -426,7 +427,7 @@ func (t *Table) found(c *Claim, marks []uint64, logged []Record, offset int64) {
 	for _, r := range c.records {
 		if ranks := where[r.Mark]; len(ranks) > 0 {
 			where[r.Mark] = ranks[1:]
-			if logged != nil && (r.IsExact() || logged[ranks[0]].IsExact()) {
+			if logged != nil && (r.Fine != Fine{} || logged[ranks[0]].Fine != Fine{}) {
 				r.Sum, r.Fine = logged[ranks[0]].Sum, logged[ranks[0]].Fine
 			}
 			t.store(c, &r, offsetAt(offset, ranks[0]))

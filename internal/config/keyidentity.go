@@ -1,6 +1,8 @@
 package config
 
 import (
+	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,18 +15,8 @@ import (
 // Earlier releases accept any text after header: as a name. In a rule without options, such a name
 // is still accepted, unless another part follows. HeaderDoubt then says what is wrong with it.
 func (r *KeyRule) setIdentity(word string, hasOptions bool) error {
-	pieces := strings.Split(word, "+")
-	kind := regexp.MustCompile(`(?i)^((header|json|avro|protobuf):|(key|content|record-key|cloudevents|timestamp)$)`)
-	var joins, inHeader bool
-	for i := range pieces {
-		inName := inHeader && strings.EqualFold(pieces[i], "timestamp") // see identity.Parse
-		if kind.MatchString(pieces[i]) && !inName && (i == 0 || !strings.HasSuffix(pieces[i-1], `\`)) {
-			pieces[i] = kind.ReplaceAllStringFunc(pieces[i], strings.ToLower)
-			joins = i > 0
-			inHeader = strings.HasPrefix(pieces[i], "header:")
-		}
-	}
-	id, err := identity.Of(strings.Join(pieces, "+"))
+	text, joins := lowerKinds(word)
+	id, err := identity.Of(text)
 	if err != nil {
 		if name, ok := strings.CutPrefix(word, "header:"); ok && name != "" && !joins && !hasOptions {
 			r.By = "header"
@@ -41,6 +33,49 @@ func (r *KeyRule) setIdentity(word string, hasOptions bool) error {
 	return nil
 }
 
+// lowerKinds returns an identity with the kind of each part in lower case. joins reports whether it has several parts.
+func lowerKinds(word string) (text string, joins bool) {
+	pieces := strings.Split(word, "+")
+	kind := regexp.MustCompile(`(?i)^((header|json|avro|protobuf):|(key|content|record-key|cloudevents|timestamp)$)`)
+	inHeader := false
+	for i := range pieces {
+		inName := inHeader && strings.EqualFold(pieces[i], "timestamp") // see identity.Parse
+		if kind.MatchString(pieces[i]) && !inName && (i == 0 || !strings.HasSuffix(pieces[i-1], `\`)) {
+			pieces[i] = kind.ReplaceAllStringFunc(pieces[i], strings.ToLower)
+			joins = i > 0
+			inHeader = strings.HasPrefix(pieces[i], "header:")
+		}
+	}
+	return strings.Join(pieces, "+"), joins
+}
+
+// isPart reports whether a word can be a part of an identity.
+func isPart(word string) bool {
+	text, _ := lowerKinds(word)
+	_, err := identity.Parse(text)
+	return err == nil
+}
+
+// setCompare reads the value of compare=.
+func (r *KeyRule) setCompare(value string) error {
+	if r.hasContent() {
+		return fmt.Errorf("compare= has no effect, since %s includes the content, and other content makes a new message: remove the option, or name only the id", r.Identity())
+	}
+	if value == "" {
+		return errors.New("compare= names nothing: name the parts that must be equal in a repeat, as in compare=json:amount+json:account")
+	}
+	text, _ := lowerKinds(value)
+	parts, err := identity.Of(text)
+	if err != nil {
+		return fmt.Errorf("compare= is written like an identity, and %w", err)
+	}
+	if id, err := identity.Of(r.Identity()); err == nil && id.ReadsOtherFormat(parts) {
+		return fmt.Errorf("compare=%s reads the value in another format than %s: use the same format in both", parts, id)
+	}
+	r.Compare = parts.String()
+	return nil
+}
+
 // HeaderDoubt returns a warning if the rule's header name is probably a mistake.
 func (r KeyRule) HeaderDoubt() string {
 	id, err := identity.Of(r.Identity())
@@ -53,6 +88,15 @@ func (r KeyRule) HeaderDoubt() string {
 	return id.Doubt()
 }
 
+// compareDoubt is like HeaderDoubt, for the headers in compare=.
+func (r KeyRule) compareDoubt() string {
+	parts, err := identity.Of(r.Compare)
+	if err != nil || !parts.Has(identity.KindHeader) {
+		return ""
+	}
+	return parts.Doubt()
+}
+
 func (r KeyRule) hasContent() bool {
 	id, err := identity.Of(r.Identity())
 	return err == nil && id.HasContent()
@@ -63,9 +107,17 @@ func (r KeyRule) onlyKeyOrContent() bool {
 	return err == nil && id.OnlyKeyOrContent()
 }
 
-func (r KeyRule) needsRegistry() bool {
-	id, err := identity.Of(r.Identity())
-	return err == nil && id.NeedsRegistry()
+func (r KeyRule) needsRegistry() bool { return r.readsSchemas() != "" }
+
+// readsSchemas returns the word of the rule that needs schemas, or "" if none does.
+func (r KeyRule) readsSchemas() string {
+	if id, err := identity.Of(r.Identity()); err == nil && id.NeedsRegistry() {
+		return r.Identity()
+	}
+	if parts, err := identity.Of(r.Compare); err == nil && parts.NeedsRegistry() {
+		return "compare=" + r.Compare
+	}
+	return ""
 }
 
 // NeedRegistry reports whether one of the rules needs schemas.

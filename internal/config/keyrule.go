@@ -25,6 +25,7 @@ type KeyRule struct {
 	Window          time.Duration // window=; 0 stands for IDEMPOTENCY_WINDOW
 	RejectConflicts bool          // conflict=reject
 	DropConflicts   bool          // the rule says conflict=drop, although that is the default
+	Compare         string        // compare=: the parts in which a conflict differs, in their canonical text
 	RejectMissing   bool          // missing=reject
 	OnCompacted     bool          // compacted=enforce
 	DeadLetter      string        // dead-letter=: the topic for the records that the rule skips; "" for none
@@ -58,6 +59,9 @@ func (r KeyRule) String() string {
 	text := string(r.Topics) + " " + r.Identity() + " " + r.Mode()
 	if r.Window > 0 {
 		text += " window=" + FormatDuration(r.Window)
+	}
+	if r.Compare != "" {
+		text += " compare=" + r.Compare
 	}
 	if r.RejectConflicts {
 		text += " conflict=reject"
@@ -121,6 +125,8 @@ func checkQuotes(words []string) error {
 			bare[i] = word
 		case i == 0:
 			bare[i] = withoutQuotes(word)
+		case isOption && i > 1 && strings.EqualFold(name, "compare") && strings.TrimLeft(word, quotes) == word && strings.TrimLeft(value, quotes) == value:
+			bare[i] = word
 		case isOption && i > 1:
 			bare[i] = name + "=" + withoutQuotes(value)
 		}
@@ -191,17 +197,21 @@ func checkTopics(topics match.Topics) error {
 // maxWindow keeps sums of times far from an overflow.
 const maxWindow = 3650 * day
 
-// setOptions reads the words after the mode. They may have spaces around =, and commas between them.
+// setOptions reads the words after the mode. They may have spaces around = and +, and commas between them.
 func (r *KeyRule) setOptions(words []string) error {
 	text := regexp.MustCompile(` ?= ?`).ReplaceAllString(strings.Join(words, " "), "=")
 	hasMode := slices.ContainsFunc(strings.Fields(text), isMode)
 	text = regexp.MustCompile(`(?i)(window=[0-9.]+) ([A-Za-z]+)( |,|$)`).ReplaceAllString(text, "$1$2$3") // 7 days
+	text = regexp.MustCompile(` ?\+ ?`).ReplaceAllString(text, "+")
 	var given []string
 	for _, option := range strings.FieldsFunc(text, func(c rune) bool { return c == ' ' || c == ',' }) {
 		name, value, has := strings.Cut(option, "=")
 		name = strings.ToLower(name)
 		if !has && hasMode {
 			return errors.New("it has observe or enforce twice: separate rules by semicolons or new lines")
+		}
+		if !has && len(given) > 0 && given[len(given)-1] == "compare" && isPart(option) {
+			return fmt.Errorf("%s stands alone: join the parts of compare= by +, as in compare=%s+%[1]s", option, r.Compare)
 		}
 		if slices.Contains(given, name) {
 			return fmt.Errorf("it has %s= twice: remove one", name)
@@ -230,6 +240,8 @@ func (r *KeyRule) setOption(name, value string) (err error) {
 		}
 		r.RejectConflicts, err = rejects(name, value, "drop")
 		r.DropConflicts = !r.RejectConflicts
+	case "compare":
+		return r.setCompare(value)
 	case "missing":
 		if r.By == "content" {
 			return errors.New("missing= has no effect, since every record has content: remove the option")
@@ -249,12 +261,12 @@ func (r *KeyRule) setOption(name, value string) (err error) {
 	case "dlq", "dlt":
 		return fmt.Errorf("%q is not an option; did you mean dead-letter=%s?", name, value)
 	default:
-		for _, known := range []string{"window", "conflict", "missing", "compacted", "dead-letter"} {
+		for _, known := range []string{"window", "conflict", "missing", "compacted", "compare", "dead-letter"} {
 			if strings.Contains(name, known) && value != "" || input.Edits(name, known) <= 2 {
 				return fmt.Errorf("%q is not an option; did you mean %s=%s?", name, known, value)
 			}
 		}
-		return fmt.Errorf("%q is not an option: use window=TIME, conflict=drop, conflict=reject, missing=store, missing=reject, compacted=enforce or dead-letter=TOPIC; a comment begins with #", name)
+		return fmt.Errorf("%q is not an option: use window=TIME, compare=PARTS, conflict=drop, conflict=reject, missing=store, missing=reject, compacted=enforce or dead-letter=TOPIC; a comment begins with #", name)
 	}
 	return err
 }

@@ -37,6 +37,9 @@ func (all KeyRules) Warnings() (warnings []string) {
 		for _, doubt := range r.Topics.Doubts() {
 			warnings = append(warnings, fmt.Sprintf("rule %d for idempotency keys: %s", i+1, doubt.Why))
 		}
+		if doubt := r.compareDoubt(); doubt != "" {
+			warnings = append(warnings, fmt.Sprintf("rule %d for idempotency keys: in compare=, %s", i+1, doubt))
+		}
 		if doubt := r.HeaderDoubt(); doubt != "" {
 			warnings = append(warnings, fmt.Sprintf("rule %d for idempotency keys: %s", i+1, doubt))
 		}
@@ -127,7 +130,7 @@ func (all KeyRules) admit(r KeyRule, earlier *match.Earlier, values map[string]s
 	case r.By == "content" && r.Window == 0 && values["IDEMPOTENCY_WINDOW"] == "":
 		return errors.New("content needs IDEMPOTENCY_WINDOW, or window= in the rule: set it to the time after which an equal message counts as a new one, such as 10m")
 	case r.needsRegistry() && values[registryURL] == "":
-		return fmt.Errorf("%s needs the schemas of the records: set %s, such as https://registry:8081", r.Identity(), registryURL)
+		return fmt.Errorf("%s needs the schemas of the records: set %s, such as https://registry:8081", r.readsSchemas(), registryURL)
 	}
 	if n, hidden := earlier.Hides(r.Topics); hidden {
 		return fmt.Errorf("it is never used, since rule %d names %s before: the first rule that names a topic counts, so move it up or remove it", n+1, all[n].Topics)

@@ -21,7 +21,7 @@ type Letter struct {
 	// The message with the same id that is stored instead. Its offset is −1 if it is not known yet.
 	FirstPartition int32
 	FirstOffset    int64
-	Differs        bool // the stored message is known to have another record key or value
+	Differs        bool // the stored message is known to have other content
 }
 
 // addedHeaders are the headers that follow a message's own, in this order. They include the

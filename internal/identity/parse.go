@@ -64,13 +64,13 @@ func parse(text string) (*Identity, error) {
 		}
 		id.parts = append(id.parts, p)
 	}
-	formats := 0
-	for _, k := range []Kind{KindJSON, KindAvro, KindProtobuf} {
+	used := 0
+	for _, k := range formats {
 		if id.Has(k) {
-			formats++
+			used++
 		}
 	}
-	if formats > 1 {
+	if used > 1 {
 		return nil, &fault{"reads the value in several formats", "use only one of json:, avro: and protobuf:"}
 	}
 	if len(id.parts) == 1 && id.Has(KindTimestamp) {

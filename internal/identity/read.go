@@ -48,6 +48,7 @@ const (
 	tagObject  = '{'
 	tagArray   = '['
 	tagEnd     = ']'
+	tagWhole   = 'w' // a value whose fields can't be read; see readCompared
 )
 
 // Reader reads ids. It keeps its buffers from one record to the next, so it is not safe for
@@ -69,30 +70,48 @@ type Reader struct {
 // Ids of one identity are equal if their bytes are equal. An error is temporary: the registry did
 // not respond, so it is not known whether the record has an id.
 func (r *Reader) Read(ctx context.Context, id *Identity, rec *Record) (what []byte, lack Lack, err error) {
+	got, err := r.ReadWith(ctx, id, nil, rec)
+	return got.ID, got.Lack, err
+}
+
+// Reading is what was read from a record.
+type Reading struct {
+	ID       []byte
+	Lack     Lack
+	Compared Compared // zero if the record has no id
+}
+
+// ReadWith is like Read, but also reads the parts that are compared. Either identity may be nil.
+func (r *Reader) ReadWith(ctx context.Context, id, compare *Identity, rec *Record) (Reading, error) {
 	for {
-		what, lack, err = r.TryRead(id, rec)
+		got, err := r.TryRead(id, compare, rec)
 		if !r.IsWaiting() {
-			return what, lack, err
+			return got, err
 		}
 		if err := r.Await(ctx); err != nil {
-			return nil, Lack{}, err
+			return Reading{}, err
 		}
 	}
 }
 
-// TryRead is like Read, but fails instead of waiting for the registry. If IsWaiting is true then, call
+// TryRead is like ReadWith, but fails instead of waiting for the registry. If IsWaiting is true then, call
 // Await, and try the same record again.
-func (r *Reader) TryRead(id *Identity, rec *Record) (what []byte, lack Lack, err error) {
+func (r *Reader) TryRead(id, compare *Identity, rec *Record) (got Reading, err error) {
 	r.beginTry()
-	what, lack, err = r.read(id, rec)
-	if !r.endTry() {
-		return nil, Lack{}, errNotYet
+	r.out = r.out[:0]
+	if id != nil {
+		got.ID, got.Lack, err = r.read(id, rec)
 	}
-	return what, lack, err
+	if compare != nil && err == nil && got.Lack.Why == Found {
+		got.Compared, err = r.readCompared(compare, rec)
+	}
+	if !r.endTry() {
+		return Reading{}, errNotYet
+	}
+	return got, err
 }
 
 func (r *Reader) read(id *Identity, rec *Record) (what []byte, lack Lack, err error) {
-	r.out = r.out[:0]
 	for i := range id.parts {
 		p := &id.parts[i]
 		start := r.open()

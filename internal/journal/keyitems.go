@@ -24,7 +24,7 @@ import (
 //
 //	T  a slot with only a topic, 0, and the topic's name, filled up with zeros
 //	R  an empty slot, 0, and for each rule: Terms.ID uint64, its window int64, since when no id is missing int64
-//	X  the slot of the next item, 0, and for each of its exact ids: id 16 bytes, sum uint16, fine 6 bytes
+//	X  the slot of the next item, 0, and for each of its ids with a fine: id 16 bytes, sum uint16, fine 6 bytes
 const keysVersion = 1
 
 const (

@@ -20,6 +20,8 @@ type Identity struct {
 	By       By
 	Header   string             // for ByHeader: its exact name
 	Parts    string             // for ByParts: the canonical text
+	Compare  string             // the canonical text of the parts in which a conflict differs; "" for record key and value
+	Exact    bool               // conflicts are refused; see keys.Record.Fine
 	Registry *identity.Registry // for parts that read Avro
 	Topic    string             // its name tells the registry where to look for a schema
 	// OnCompacted applies the identity on a compacted topic too, whatever its parts are.
@@ -57,6 +59,8 @@ type Keyed struct {
 	Records  []keys.Record
 	Declared int       // how many have an id
 	Lacking  []Lacking // the others, in their order
+	// Compared are the parts of Identity.Compare that at least one record has.
+	Compared identity.PartSet
 }
 
 // Lacking is a record without an id.
@@ -92,6 +96,7 @@ func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 	all := make([]keys.Record, len(b.records))
 	var lacking []Lacking
 	var withoutID []int
+	var compared identity.PartSet
 	headers := headerScan{id: id}
 	for i := 0; i < len(b.records); i++ {
 		r := &b.records[i]
@@ -110,7 +115,8 @@ func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 			all[i].Key = d.key(r, headers.marks, what, !hasContent && r.tombstone)
 			all[i].Mark = all[i].Key[0]
 			if !hasContent && r.headers >= 0 {
-				all[i].Sum = max(1, uint16(xxhash.Sum64(r.content[:r.headers])))
+				all[i].Sum, all[i].Fine = src.digestContent(r)
+				compared |= src.compared.Found
 			}
 			continue
 		}
@@ -139,7 +145,7 @@ func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
 		}
 		all[i].Key = d.sum(ofSequence, stamp[:], b.records[i].content)
 	}
-	return Keyed{all, len(all) - len(lacking), lacking}, nil
+	return Keyed{all, len(all) - len(lacking), lacking, compared}, nil
 }
 
 // Values returns two digests for each record: Key is a digest of its record key, and Sum covers its value.

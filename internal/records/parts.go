@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/oncegate/oncegate/internal/identity"
 )
 
@@ -91,6 +93,10 @@ type source struct {
 	parts *identity.Identity // for ByParts
 	*scratch
 	lack identity.Lack // why the last record had no id
+
+	compare      *identity.Identity // nil unless only some parts are compared
+	compareNames uint64             // a digest of its text
+	compared     identity.Compared  // of the last record
 }
 
 type scratch struct {
@@ -102,11 +108,14 @@ var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
 func newSource(id *Identity) (s source, err error) {
 	s.id = id
-	if id.By != ByParts {
-		return s, nil
+	if id.By == ByParts {
+		s.parts, err = identity.Of(id.Parts)
 	}
-	s.parts, err = identity.Of(id.Parts)
-	if err != nil {
+	if id.Compare != "" && err == nil {
+		s.compare, err = identity.Of(id.Compare)
+		s.compareNames = xxhash.Sum64String(id.Compare)
+	}
+	if err != nil || s.parts == nil && s.compare == nil {
 		return s, err
 	}
 	s.scratch = scratches.Get().(*scratch)
@@ -151,13 +160,15 @@ func (s *source) awaitSchema(ctx context.Context, b *Batch, cause error) error {
 // read returns the bytes that make a record unique. If there are none, s.lack says why. headers has
 // just read the record. read does not wait for the registry.
 func (s *source) read(b *Batch, r *record, headers *headerScan) (what []byte, found bool, err error) {
+	s.compared = identity.Compared{}
 	switch s.id.By {
 	case ByParts:
-		s.lack = identity.Lack{Part: s.id.Parts, Why: identity.Unreadable}
+		got := identity.Reading{Lack: identity.Lack{Part: s.id.Parts, Why: identity.Unreadable}}
 		if b.fill(r, &s.record) {
-			what, s.lack, err = s.reader.TryRead(s.parts, &s.record)
+			got, err = s.reader.TryRead(s.parts, s.compare, &s.record)
 		}
-		return what, s.lack.Why == identity.Found, err
+		s.lack, s.compared = got.Lack, got.Compared
+		return got.ID, s.lack.Why == identity.Found, err
 	case ByNothing:
 		return nil, false, nil
 	case ByHeader:
@@ -166,7 +177,12 @@ func (s *source) read(b *Batch, r *record, headers *headerScan) (what []byte, fo
 		what, found = r.keyAndValue(s.id.By)
 	}
 	if found && !headers.isOverrun() {
-		return what, true, nil
+		if s.compare != nil && b.fill(r, &s.record) {
+			var got identity.Reading
+			got, err = s.reader.TryRead(nil, s.compare, &s.record)
+			s.compared = got.Compared
+		}
+		return what, true, err
 	}
 	if s.lack.Part == "" {
 		s.lack.Part = [...]string{ByHeader: "header:" + s.id.Header, ByKey: "key", ByContent: "content"}[s.id.By]

@@ -29,9 +29,10 @@ func TestSchemaTakesWhatTheBinaryTakes(t *testing.T) {
 			[]string{
 				"orders key enforce", "Orders KEY Enforce", "  a,b-*,!b-retry*\tjson:id  observe ", "a record-key + json:id enforce", "a HEADER:Id observe;",
 				"a json:id enforce Window = 7 days, conflict=Reject", "a key enforce window=P7D missing=reject", "a key enforce # why", "# later",
+				"a json:id enforce compare=json:amount+record-key conflict=reject", "a json:id enforce Compare = json:a + json:b", "a json:id enforce dead-letter=a.left-out",
 				"a key enforce; b key observe", "a key enforce\nb key observe\n",
 			},
-			[]string{"orders key on", "orders key", "orders enforce key", "a key enforce ttl=7d", "a key enforce window=7", "a key enforce conflict=keep", "a key enforce b key enforce"},
+			[]string{"orders key on", "orders key", "orders enforce key", "a key enforce ttl=7d", "a key enforce window=7", "a key enforce conflict=keep", "a json:id enforce compare=amount", "a json:id enforce compare=", "a key enforce b key enforce"},
 		},
 	} {
 		pattern := regexp.MustCompile(c.value.Items.Pattern)

@@ -75,6 +75,11 @@ func (d Differences) Parts(minDegree Degree) []string {
 	return slices.DeleteFunc(parts, func(part string) bool { return d[part] < minDegree })
 }
 
+// InContent reports whether one of the parts is no header.
+func (d Differences) InContent() bool {
+	return slices.ContainsFunc(d.Parts(Equal), func(part string) bool { return !strings.HasPrefix(part, "header:") })
+}
+
 // Some lists the first few parts in which records differ, for use in a sentence.
 func Some(parts []string) string {
 	const maxShown = 5

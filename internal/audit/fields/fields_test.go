@@ -78,3 +78,16 @@ func TestRareFieldsAreNotNamed(t *testing.T) {
 		t.Errorf("they differ in %s, want json:n", got)
 	}
 }
+
+func TestSteadyParts(t *testing.T) {
+	for value, want := range map[string]string{
+		`{"id":"a","sum":5,"created_at":1750000000}`:                             "json:sum",
+		`{"id":"a","items":[{"n":1},{"n":2},{"n":3}],"meta":{"ts":17,"by":"x"}}`: "json:meta.by+json:items",
+		`{"id":"a","a.b":{"c":1},"trace_id":"x","try":1}`:                        `json:a\.b`,
+		`{"id":"a","ts":17}`: "",
+	} {
+		if got := tableOf(t, value, value).Steady([]string{"json:id"}, Differences{"json:try": InMore}); got != want {
+			t.Errorf("%s: got %q, want %q", value, got, want)
+		}
+	}
+}

@@ -33,8 +33,9 @@ type Suggestion struct {
 	// WithDeadLetter is the rule with enforce and a topic that keeps what it leaves out.
 	WithDeadLetter  string   `json:"with_dead_letter"`
 	Identity        string   `json:"identity"`
-	Window          string   `json:"window,omitempty"` // if the default is too short
-	Sure            bool     `json:"sure"`             // there are no doubts: all repeats are equal, byte for byte
+	Window          string   `json:"window,omitempty"`  // if the default is too short
+	Compare         string   `json:"compare,omitempty"` // if repeats have a new time or trace in their value
+	Sure            bool     `json:"sure"`              // there are no doubts: all repeats are equal, byte for byte
 	Doubts          []Remark `json:"doubts"`
 	WithID          int      `json:"with_id"`    // records
 	Duplicates      int      `json:"duplicates"` // that the rule would have left out
@@ -144,6 +145,9 @@ func (s *Suggestion) write(b *strings.Builder, records int) {
 	}
 	if len(s.RepeatsDifferIn) > 0 {
 		fmt.Fprintf(b, "they differ from their originals in: %s\n", fields.Some(s.RepeatsDifferIn))
+	}
+	if s.Compare != "" {
+		b.WriteString("with compare=, they don't count as conflicts; a message that differs in one of these parts does\n")
 	}
 	if s.Sure {
 		b.WriteString("each of them equals its original, byte for byte\n")

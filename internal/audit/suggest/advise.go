@@ -56,6 +56,12 @@ func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 			options = " window=" + s.Window
 		}
 	}
+	if t.differences.InContent() {
+		s.Compare = j.Steady(t.parts(), t.differences)
+	}
+	if s.Compare != "" {
+		options += " compare=" + s.Compare
+	}
 	// While there is a doubt, enforce is printed only with a dead-letter topic.
 	s.Sure = len(s.Doubts) == 0
 	mode := "observe"

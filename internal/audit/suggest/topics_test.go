@@ -387,6 +387,25 @@ func TestSituations(t *testing.T) {
 	}
 }
 
+func TestRepeatsWithANewTimeGetCompare(t *testing.T) {
+	t.Parallel()
+	for want, newTime := range map[string]int64{" compare=json:amount+json:to": 1, "": 0} {
+		b, g := newBroker(t, "delete"), newGenerator()
+		g.messages(300, func(int) func() {
+			id, amount, sent := g.uuid(), g.IntN(500), g.now()
+			return func() {
+				sent += newTime
+				withHeaders(g.json(`{"event_id":%q,"amount":%d,"to":{"bank":"x"},"ts_ms":%d}`, id, amount, sent), "traceparent", g.uuid())
+			}
+		})
+		b.produce(g.records)
+		s := b.advise(Options{}).Suggestion
+		if !strings.HasSuffix(s.Rule, " json:event_id observe"+want) || !strings.Contains(s.WithDeadLetter, "enforce"+want+" dead-letter=") {
+			t.Errorf("want %q in %q and %q", want, s.Rule, s.WithDeadLetter)
+		}
+	}
+}
+
 func TestAvroWithoutRegistry(t *testing.T) {
 	t.Parallel()
 	b, g := newBroker(t, "delete"), newGenerator()

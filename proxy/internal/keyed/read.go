@@ -71,18 +71,13 @@ func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *reco
 	if err != nil {
 		return Reading{}, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
-	if !got.Whole { // a record's index no longer gives its sequence
-		without := *id
-		without.Sequences = false
-		id = &without
-	}
-	got.Keyed, err = got.Batch.ReadKeys(ctx, id)
+	by := *id
+	by.Exact = rule.RejectConflicts
+	by.Sequences = id.Sequences && got.Whole // otherwise a record's index no longer gives its sequence
+	got.Keyed, err = got.Batch.ReadKeys(ctx, &by)
 	if err != nil {
 		got.Batch.Release()
 		return Reading{}, fmt.Errorf("%w: %w", ErrNoSchema, err)
-	}
-	if rule.RejectConflicts {
-		got.Batch.MakeExact(got.Records)
 	}
 	return got, nil
 }

@@ -32,17 +32,20 @@ type Rule struct {
 	Parts string
 	// Window is how long the rule's ids are remembered. 0 stands for Config.Window.
 	Window time.Duration
-	// RejectConflicts refuses a record whose id is known with another record key or value. Otherwise
-	// it is skipped.
+	// RejectConflicts refuses a record whose id is known with other content. Otherwise it is skipped.
 	RejectConflicts bool
 	// RejectMissing refuses a record without an id. Otherwise it is stored.
 	RejectMissing bool
+	// Compare names the parts in which a conflict differs from the stored record, in the canonical text of an
+	// identity. If it is empty, record key and value are compared.
+	Compare string
 }
 
 // Identity returns the rule's identity for a topic id. Keys.Identity adds the
 // Schema Registry.
 func (r *Rule) Identity(topic [16]byte) records.Identity {
 	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
+	id.Compare = r.Compare
 	parts, _ := records.CutDeadLetter(r.Parts)
 	id.Parts, id.OnCompacted = strings.CutSuffix(parts, records.EnforceCompacted)
 	return id
@@ -93,6 +96,9 @@ func sum(all []Rule, window time.Duration) uint32 {
 		texts[i] = fmt.Sprintf("{%s %d %s %t}%s", r.Topics, r.By, r.Header, r.Observe, r.Deliveries)
 		if r.Parts != "" || r.Window != 0 || r.RejectConflicts || r.RejectMissing {
 			texts[i] += fmt.Sprintf("{%q %d %t %t}", r.Parts, r.Window, r.RejectConflicts, r.RejectMissing)
+		}
+		if r.Compare != "" {
+			texts[i] += fmt.Sprintf("{compare %q}", r.Compare)
 		}
 	}
 	return crc32.ChecksumIEEE(fmt.Append(nil, texts, window))

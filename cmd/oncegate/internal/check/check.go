@@ -48,10 +48,16 @@ type Rule struct {
 	RejectMissing bool
 	OnCompacted   bool // compacted=enforce
 
+	Compare         *identity.Identity // compare=; nil if record key and value are compared
 	RejectConflicts bool
 	DropConflicts   bool   // the rule itself says conflict=drop
 	DeadLetter      string // the topic for skipped records; may be empty
 	Deliveries      match.Deliveries
+}
+
+// needsRegistry reports whether the rule reads Avro.
+func (r Rule) needsRegistry() bool {
+	return r.Identity != nil && r.Identity.NeedsRegistry() || r.Compare != nil && r.Compare.NeedsRegistry()
 }
 
 type checker struct {

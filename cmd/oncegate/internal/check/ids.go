@@ -32,7 +32,7 @@ func (c *checker) checkRegistry(ctx context.Context) {
 	c.Registry = Yes
 	if err := c.plan.Registry.Check(ctx); err != nil {
 		add := c.Note
-		if slices.ContainsFunc(c.plan.Rules, func(r Rule) bool { return r.Identity != nil && r.Identity.NeedsRegistry() }) {
+		if slices.ContainsFunc(c.plan.Rules, Rule.needsRegistry) {
 			add = c.Problem
 		}
 		add(printable(err.Error()), "check SCHEMA_REGISTRY_URL, and the settings for its login and TLS")
@@ -52,7 +52,7 @@ func (c *checker) checkIDs(ctx context.Context, all []topic) {
 		t := &all[i]
 		if n := c.plan.ruleIndex(t.name); n >= 0 {
 			c.Rules[n].Topics++
-			if id := c.plan.Rules[n].Identity; id != nil && !t.lacks(read) && (c.plan.Registry != nil || !id.NeedsRegistry()) {
+			if rule := &c.plan.Rules[n]; rule.Identity != nil && !t.lacks(read) && (c.plan.Registry != nil || !rule.needsRegistry()) {
 				queues[n] = append(queues[n], t)
 			}
 		}
@@ -78,6 +78,7 @@ func (c *checker) checkIDs(ctx context.Context, all []topic) {
 			c.Rules[n].Samples = append(c.Rules[n].Samples, found)
 			if !rule.skipsCompacted() || !t.compacts() {
 				c.checkRepeats(rule, &found)
+				c.checkCompared(rule, &found)
 			}
 		}
 	}

@@ -1,7 +1,9 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
 )
@@ -12,19 +14,26 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	count := func(n int) string { return fmt.Sprintf("%d of the newest %d records of %s", n, s.Records, s.Topic) }
 	same := "have the " + printable(rule.Identity.String()) + " of an earlier one, but differ in " + fields.Some(s.DifferIn)
 	findID := "'oncegate audit --topic " + s.Topic + " --suggest' looks for a better id"
+	addCompare := "add compare=" + cmp.Or(s.Compare, "PARTS") + " to the rule"
 
-	// conflict=reject refuses another record key or value, but leaves out a record with other headers.
+	// conflict=reject refuses a conflict, but leaves out a record with other headers.
 	different, retimed := s.Different, s.Retimed
 	if rule.RejectConflicts && s.otherContent > 0 {
 		add := c.Note
 		if rule.Enforce && 2*s.otherContent > s.WithID {
 			add = c.Problem
 		}
-		add("conflict=reject refuses "+count(s.otherContent)+": they "+same, "unless their producers should get an error, correct the rule; "+findID)
+		do := "unless their producers should get an error, correct the rule; " + findID
+		if s.Compare != "" {
+			do = "if these are repeats with a new time, " + addCompare + "; if not, correct the rule; " + findID
+		}
+		add("conflict=reject refuses "+count(s.otherContent)+": they "+same, do)
 		different, retimed = s.otherHeaders, 0
 	}
-	accept := "add conflict=drop"
+	accept := "add conflict=drop, or name what must be equal with compare="
 	switch {
+	case rule.Compare != nil:
+		accept = "remove the parts that change from compare="
 	case rule.RejectConflicts:
 		accept = "add dead-letter=TOPIC"
 	case rule.Identity.HasContent():
@@ -42,7 +51,20 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 		c.Note(text, "unless they are repeats, correct the rule before you enforce it; "+findID)
 	case retimed > 0 && s.otherContent > 0 && rule.DeadLetter == "" && !rule.DropConflicts:
 		c.Note("enforce would leave out "+count(retimed)+": they "+same,
-			"if these are repeats with a new time, all is well; if each time is an event of its own, add that field to the identity")
+			"if these are repeats with a new time, "+addCompare+", so that only real conflicts count; if each time is an event of its own, add that field to the identity")
+	}
+}
+
+// checkCompared reports what a rule's compare= does not see.
+func (c *checker) checkCompared(rule *Rule, s *Sample) {
+	if len(s.unseenParts) > 0 {
+		c.Note(fmt.Sprintf("none of the newest records of %s has %s, so compare= finds no conflict there", s.Topic, printable(strings.Join(s.unseenParts, " or "))),
+			"correct the name in compare=; if only a few messages have that part, all is well")
+	}
+	if s.uncompared > 0 {
+		c.Note(fmt.Sprintf("enforce would leave out %d of the newest %d records of %s as repeats: they have the %s and the %s of an earlier one, but differ in %s",
+			s.uncompared, s.Records, s.Topic, printable(rule.Identity.String()), printable(rule.Compare.String()), fields.Some(s.ignoredIn)),
+			"if they are messages of their own, correct the rule, and add these parts to compare=")
 	}
 }
 

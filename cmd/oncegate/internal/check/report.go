@@ -40,7 +40,7 @@ type Sample struct {
 	Topic     string   `json:"topic"`
 	Records   int      `json:"records"` // without tombstones, if the rule reads values
 	WithID    int      `json:"with_id"`
-	Conflicts int      `json:"conflicts"` // records with an earlier one's id, and another record key or value
+	Conflicts int      `json:"conflicts"` // records with an earlier one's id, and other content
 	Lack      string   `json:"lack"`      // the most common reason why a record has no id; may be empty
 	Names     []string `json:"names"`     // if no record has an id: the parts that they have
 	Error     string   `json:"error"`     // why some were not read; may be empty
@@ -52,8 +52,14 @@ type Sample struct {
 	Different int      `json:"different"` // they differ from that record in more than times and traces
 	Retimed   int      `json:"retimed"`   // they differ only in times and traces
 	DifferIn  []string `json:"differ_in"` // the parts that differ in Different or, if there are none, in Retimed
+	// Compare is a value for compare= under which Retimed are no conflicts. It is empty if the rule needs none.
+	Compare string `json:"compare"`
 
-	otherContent int // repeats with another record key or value
+	unseenParts []string // the parts of compare= that no record has
+	uncompared  int      // repeats that compare= accepts, although they differ in more than times and traces
+	ignoredIn   []string // the parts in which these differ
+
+	otherContent int // repeats that are conflicts
 	otherHeaders int // those of Different that differ only in headers
 }
 

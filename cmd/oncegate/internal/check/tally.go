@@ -16,6 +16,8 @@ import (
 type tally struct {
 	Sample
 	id       *identity.Identity
+	compare  *identity.Identity // may be nil
+	found    identity.PartSet   // of compare
 	window   time.Duration
 	reader   identity.Reader
 	seed     maphash.Seed
@@ -29,15 +31,17 @@ type tally struct {
 
 // row is a record that has an id, and is in no transaction.
 type row struct {
-	number int // in the table
-	id     uint64
-	time   int64 // milliseconds
+	number  int // in the table
+	id      uint64
+	content uint64 // a digest of what the rule compares
+	time    int64  // milliseconds
 }
 
 func newTally(rule *Rule, plan *Plan, topic string) *tally {
 	return &tally{
 		Sample:   Sample{Topic: topic, Names: []string{}},
 		id:       rule.Identity,
+		compare:  rule.Compare,
 		window:   cmp.Or(rule.Window, plan.Window),
 		reader:   identity.Reader{Registry: plan.Registry, Topic: topic},
 		seed:     maphash.MakeSeed(),
@@ -48,7 +52,8 @@ func newTally(rule *Rule, plan *Plan, topic string) *tally {
 }
 
 func (t *tally) add(ctx context.Context, r *identity.Record, transactional bool) error {
-	rawID, lack, err := t.reader.Read(ctx, t.id, r)
+	got, err := t.reader.ReadWith(ctx, t.id, t.compare, r)
+	lack := got.Lack
 	switch {
 	case err != nil:
 		return err
@@ -64,13 +69,15 @@ func (t *tally) add(ctx context.Context, r *identity.Record, transactional bool)
 		return nil
 	}
 	t.WithID++
-	id := maphash.Bytes(t.seed, rawID)
+	id := maphash.Bytes(t.seed, got.ID)
+	content := t.contentOf(r, got.Compared)
+	t.found |= got.Compared.Found
 	if r.Value != nil {
-		t.countConflict(id, r)
+		t.countConflict(id, content)
 	}
 	if !transactional {
 		parts, _ := t.reader.Candidates(ctx, r) // after an error, the value is compared as a whole
-		t.rows = append(t.rows, row{len(t.table.Rows), id, r.Timestamp})
+		t.rows = append(t.rows, row{len(t.table.Rows), id, content, r.Timestamp})
 		t.table.Add(r, parts)
 	}
 	return nil
@@ -85,8 +92,15 @@ func (t *tally) addLacking(ctx context.Context, r *identity.Record, lack identit
 	t.names.Add(parts)
 }
 
-func (t *tally) countConflict(id uint64, r *identity.Record) {
-	content := maphash.Comparable(t.seed, [2]uint64{maphash.Bytes(t.seed, r.Key), maphash.Bytes(t.seed, r.Value)})
+// contentOf returns a digest of what the rule compares.
+func (t *tally) contentOf(r *identity.Record, compared identity.Compared) uint64 {
+	if compared.Bytes != nil {
+		return maphash.Bytes(t.seed, compared.Bytes)
+	}
+	return maphash.Comparable(t.seed, [2]uint64{maphash.Bytes(t.seed, r.Key), maphash.Bytes(t.seed, r.Value)})
+}
+
+func (t *tally) countConflict(id, content uint64) {
 	if first, known := t.contents[id]; !known {
 		t.contents[id] = content
 	} else if first != content {
@@ -98,6 +112,7 @@ func (t *tally) countConflict(id uint64, r *identity.Record) {
 func (t *tally) enforce() {
 	slices.SortStableFunc(t.rows, func(a, b row) int { return cmp.Compare(a.time, b.time) })
 	stored, found := make(map[[2]uint64]row), make(fields.Differences)
+	ignored := make(fields.Differences)
 	for _, r := range t.rows {
 		repeat := &t.table.Rows[r.number]
 		id := [2]uint64{r.id, repeat.Scope}
@@ -108,6 +123,10 @@ func (t *tally) enforce() {
 		}
 		t.Repeats++
 		original := &t.table.Rows[first.number]
+		if t.compare != nil {
+			t.addCompared(first, r, found, ignored)
+			continue
+		}
 		if original.Content != repeat.Content {
 			t.otherContent++
 		}
@@ -121,12 +140,35 @@ func (t *tally) enforce() {
 			}
 		}
 	}
-	if t.Different > 0 {
-		t.DifferIn = found.Parts(fields.InMore)
-	} else {
+	t.DifferIn, t.ignoredIn = found.Parts(fields.InMore), ignored.Parts(fields.InMore)
+	switch {
+	case t.Different == 0 && t.compare != nil:
+		t.DifferIn = ignored.Parts(fields.InTimes)
+	case t.Different == 0, t.compare != nil && len(t.DifferIn) == 0:
 		t.DifferIn = found.Parts(fields.InTimes)
 	}
 	t.DifferIn = t.DifferIn[:min(len(t.DifferIn), maxNames)]
+	if t.compare == nil && t.Different == 0 && t.otherContent > 0 {
+		t.Compare = printable(t.table.Steady(t.id.Parts(), found))
+	}
+}
+
+// addCompared counts a repeat under a rule with compare=. It adds the parts that differ to found if the repeat is
+// a conflict, and otherwise to ignored.
+func (t *tally) addCompared(first, repeat row, found, ignored fields.Differences) {
+	a, b := &t.table.Rows[first.number], &t.table.Rows[repeat.number]
+	if first.content != repeat.content {
+		t.table.Compare(a, b, found)
+		t.otherContent++
+		t.Different++
+		return
+	}
+	switch t.table.Compare(a, b, ignored) {
+	case fields.InTimes:
+		t.Retimed++
+	case fields.InMore:
+		t.uncompared++
+	}
 }
 
 // sample returns the counts. It must be called only once.
@@ -137,6 +179,9 @@ func (t *tally) sample() Sample {
 		if t.lacks[lack] > t.lacks[s.Lack] {
 			s.Lack = lack
 		}
+	}
+	if t.compare != nil && s.WithID > 0 {
+		s.unseenParts = t.compare.Without(t.found)
 	}
 	if s.WithID == 0 {
 		for _, part := range t.names.Parts() {

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +30,8 @@ type Finding struct {
 	Retimed   int // they differ from the stored message only in times and traces
 	Different int // they differ in more
 	Unread    int // the stored message could not be read
+	// Steady is a value for compare= under which the retimed ones are no conflicts. It may be empty.
+	Steady string
 
 	parts fields.Differences
 }
@@ -115,6 +118,10 @@ func (s *Study) examine(ctx context.Context, sample *counts.ConflictSample, foun
 	}
 	if len(found.parts) < maxParts {
 		found.parts = parts
+	}
+	_, by, _ := strings.Cut(sample.Rule, " ")
+	if id, err := identity.Of(by); err == nil && len(table.Rows) > 0 {
+		found.Steady = table.Steady(id.Parts(), parts)
 	}
 	return found
 }

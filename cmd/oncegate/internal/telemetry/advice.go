@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,38 +33,48 @@ func (s *status) advise(one *sign) {
 	}
 	one.Detail = ""
 	found := s.conflicts.Of(counts.RuleTopic{Rule: r.Name, Topic: one.Topic})
+	content, ifRepeats := "other content"+howTheyDiffer(found), "add conflict=drop to the rule, or name what must be equal with compare="
+	onlyRetimed := found.OnlyRetimed()
+	if r.Rule.Compare != "" { // the user has said which differences count, and a time may be one
+		content, ifRepeats, onlyRetimed = "another "+r.Rule.Compare, "remove the parts that change from compare=", false
+	}
 	share := func(repeats uint64) string { // the counts may be from a time when the rule had another mode
 		all := r.Stored + r.LeftOut + r.Repeated + r.NoID + r.Rejected
-		return fmt.Sprintf("%d of its %d messages, which have a known id but other content", min(r.Conflicts, repeats), all)
+		return fmt.Sprintf("%d of its %d messages, which have a known id but %s", min(r.Conflicts, repeats), all, content)
 	}
 	if r.Rule.Observe {
-		one.what = "with enforce, the rule " + r.Name + " would have skipped " + share(r.Repeated) + howTheyDiffer(found)
+		one.what = "with enforce, the rule " + r.Name + " would have skipped " + share(r.Repeated)
 		one.remedy = "unless they are repeats, don't enforce this rule; " + findIDAdvice(one.Topic)
-		if found.OnlyRetimed() {
-			one.remedy = "if they are repeats with a new time, change observe to enforce; if each time is an event of its own, first add that field to the identity"
+		if onlyRetimed {
+			one.remedy = "if they are repeats with a new time, " + compareAdvice(found) + ", and change observe to enforce; if each time is an event of its own, first add that field to the identity"
 		}
 		return
 	}
-	one.what = "the rule " + r.Name + " has skipped " + share(r.LeftOut) + howTheyDiffer(found)
+	one.what = "the rule " + r.Name + " has skipped " + share(r.LeftOut)
 	accepting := s.acceptingRules.Load()
 	switch {
-	case found.OnlyRetimed():
+	case onlyRetimed:
 		one.level = Info
-		one.remedy = "nothing, if they are repeats with a new time; if each time is an event of its own, add that field to the identity"
+		one.remedy = "if they are repeats with a new time, " + compareAdvice(found) + ", so that only real conflicts count; if each time is an event of its own, add that field to the identity"
 	case accepting != nil && slices.Contains(*accepting, r.Name):
 		one.level = Info
 		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + findIDAdvice(one.Topic)
 	case deadLetterOf(r) != "":
 		one.remedy = fmt.Sprintf("they are kept in %s. If they are messages of their own, correct the rule, and then put them back with the command under the rule; %s. "+
-			"If they are repeats, add conflict=drop to the rule", deadLetterOf(r), findIDAdvice(one.Topic))
+			"If they are repeats, %s", deadLetterOf(r), findIDAdvice(one.Topic), ifRepeats)
 	default:
 		one.remedy = fmt.Sprintf("if they are messages of their own, they are lost and must be sent again. Change enforce to observe now, or add dead-letter=TOPIC to keep further ones; then correct the rule: %s. "+
-			"If they are repeats, add conflict=drop to the rule", findIDAdvice(one.Topic))
+			"If they are repeats, %s", findIDAdvice(one.Topic), ifRepeats)
 	}
 }
 
 func findIDAdvice(topic string) string {
 	return "'oncegate audit --topic " + topic + " --suggest' looks for a better id"
+}
+
+// compareAdvice says how a rule can stop counting repeats with a new time as conflicts.
+func compareAdvice(found conflicts.Finding) string {
+	return "add compare=" + cmp.Or(found.Steady, "PARTS") + " to the rule"
 }
 
 // howTheyDiffer returns a sentence to append, or "" if no conflict was compared.

@@ -83,6 +83,7 @@ var noticeKinds = []noticeKind{
 	{"a client sends messages with a known id but other content", MayBeLost, ofRepeats, either(ruleChanged, quietFor(lossShownFor))},
 	{"many messages of a rule have a known id but other content, and enforce would not", NotProtected, ofRepeats, either(ruleChanged, ruleIsEnforced)},
 	{"a rule with observe has seen repeats", NotProtected, ofRepeats, either(ruleChanged, ruleIsEnforced)},
+	{"no message has a part that a rule names with compare=", NotProtected, "", either(ruleChanged, quietFor(time.Minute))},
 	{"a message counts as a repeat, but has a header", MayBeLost, "", either(ruleChanged, quietFor(lossShownFor))},
 	{counts.Exceptions[counts.Deleted].What, MayBeLost, "", quietFor(lossShownFor)},
 

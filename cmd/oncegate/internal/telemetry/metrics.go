@@ -196,7 +196,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_reused_total", kind: counter,
-		help:   "Conflicts that were skipped: their id was known, but with another record key or value. Points to a wrong rule, or a fault in the client.",
+		help:   "Conflicts that were skipped: their id was known, but with other content. Points to a wrong rule, or a fault in the client.",
 		values: single(func(r *reading) uint64 { return r.stats.KeysChanged.Load() }),
 	},
 	{

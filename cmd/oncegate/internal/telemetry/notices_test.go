@@ -106,6 +106,31 @@ func TestAWrongRuleDiffersFromRepeatsWithANewTime(t *testing.T) {
 	wrong.await(Protected, "as conflict=drop in the rule says")
 }
 
+func TestCompareTellsARightRuleFromAWrongOne(t *testing.T) {
+	t.Parallel()
+	comparing := func(field, parts string) keyed.Rule {
+		rule := byField(field)
+		rule.Compare = parts
+		return rule
+	}
+	right := newPageWith(t, byField("id"))
+	right.twice(payments(0, 0), payments(0, 1))
+	right.await(Protected, "add compare=json:order to the rule")
+	right.proxy.SetKeyRules([]keyed.Rule{comparing("id", "json:order")})
+	right.twice(payments(50, 0), payments(50, 1))
+	if s := right.await(Protected); s.Rules[0].Conflicts != 20 || s.Rules[0].LeftOut != 40 || s.Rules[0].Compare != "json:order" {
+		t.Errorf("the page has %+v", s.Rules)
+	}
+
+	wrong := newPageWith(t, comparing("order", "json:created_at"))
+	wrong.twice(payments(0, 0), payments(0, 1))
+	wrong.await(MayBeLost, "a known id but another json:created_at", "remove the parts that change from compare=")
+
+	misspelt := newPageWith(t, comparing("id", "json:order+json:ordre"))
+	misspelt.twice(payments(0, 0), payments(0, 1))
+	misspelt.await(NotProtected, "conflicts may go unnoticed", "json:ordre")
+}
+
 func TestACorrectedRuleEndsItsNotice(t *testing.T) {
 	t.Parallel()
 	keeping := func(field string) keyed.Rule { return byField(field + records.DeadLetter + "left-out") }

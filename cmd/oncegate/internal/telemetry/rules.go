@@ -30,7 +30,7 @@ var ruleMetrics = []metric{
 	},
 	{
 		name: "rule_conflicts_total", kind: counter, labels: []string{"rule"},
-		help:   "Messages whose id was known with another record key or value. They also count as left_out, repeated or rejected.",
+		help:   "Messages whose id was known with other content. They also count as left_out, repeated or rejected.",
 		values: eachRule(func(r *proxy.RuleState, emit emitFunc) { emit(float64(r.Conflicts), r.Name) }),
 	},
 	{
@@ -103,6 +103,7 @@ type Rule struct {
 	Mode     string `json:"mode"`     // observe or enforce
 	Conflict string `json:"conflict"` // drop or reject
 	Missing  string `json:"missing"`  // store or reject
+	Compare  string `json:"compare"`  // the parts in which a conflict differs; "" for record key and value
 
 	Stored    uint64 `json:"stored"`
 	LeftOut   uint64 `json:"left_out"`
@@ -128,6 +129,7 @@ func rulesOf(all []proxy.RuleState) []Rule {
 		r := &all[i]
 		one := Rule{
 			Rule:                    r.Name,
+			Compare:                 r.Rule.Compare,
 			Stored:                  r.Stored,
 			LeftOut:                 r.LeftOut,
 			Repeated:                r.Repeated,
@@ -156,7 +158,7 @@ type LeftOut struct {
 	Topic    string    `json:"topic"`
 	Rule     string    `json:"rule"`
 	Observed bool      `json:"observed"` // it was stored, since the rule only observes
-	Conflict bool      `json:"conflict"` // the original has another record key or value
+	Conflict bool      `json:"conflict"` // the original has other content
 	Original Original  `json:"original"`
 }
 

@@ -57,7 +57,7 @@ func (rep *reporter) countSkipped(kb *keyed.Batch, written []bool) {
 		rep.sampleConflicts(kb.Rule, kb.Topic, kb.Raw, all)
 		rep.client.NoticeOnce(notices.Notice{
 			What:   "a client sends messages with a known id but other content; these messages are skipped",
-			Remedy: "if they are different messages, give each its own id, and add conflict=reject or dead-letter= to the rule so that none is lost; if they differ only in a time, all is well",
+			Remedy: "if they are different messages, give each its own id, and add conflict=reject or dead-letter= to the rule so that none is lost; if they differ only in a time, name the other fields with compare= in the rule",
 			Topic:  kb.Topic,
 		})
 	}
@@ -141,6 +141,7 @@ func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule
 	}
 	rep.cfg.Stats.Keyless.Add(uint64(len(got.Lacking)))
 	rep.noticeLacking(part, rule, got.Lacking)
+	rep.noticeUnseenParts(&identity, &got)
 	t := tally{rule: rule, topic: topic}
 	counters := decoded.Counters(&identity)
 	var repeatCounters []string // the retry counters that repeats have

@@ -71,7 +71,7 @@ var (
 	// Oncegate keeps only a digest of the first copy, so it can't tell a new time from another message.
 	conflictsSkipped = notices.Notice{
 		What: "many messages of a rule have a known id but other content, and are skipped",
-		Remedy: "if they are repeats that only have a new time or schema, all is well. " + findIDAdvice +
+		Remedy: "if they are repeats that only have a new time or schema, name the other fields with compare= in the rule. " + findIDAdvice +
 			", dead-letter=TOPIC to keep them elsewhere, or conflict=reject to give their producers an error",
 	}
 	conflictsObserved = notices.Notice{
@@ -80,7 +80,7 @@ var (
 	}
 	conflictsRejected = notices.Notice{
 		What:   "many messages of a rule have a known id but other content, and are rejected",
-		Remedy: "if they are repeats that only have a new time or schema, remove conflict=reject. " + findIDAdvice,
+		Remedy: "if they are repeats that only have a new time or schema, name the other fields with compare= in the rule, or remove conflict=reject. " + findIDAdvice,
 	}
 )
 

@@ -165,6 +165,7 @@ func (s *Step) setContent(kb *keyed.Batch, got *keyed.Reading, compacted bool) {
 	if kb.Rule == withoutIDs {
 		return
 	}
+	s.report.noticeUnseenParts(&kb.Identity, &got.Keyed)
 	s.readRecordKeys(kb, got, compacted)
 	kb.RetryCounters, kb.WithoutID = decoded.Counters(&kb.Identity), got.Lacking
 }

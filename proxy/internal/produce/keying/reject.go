@@ -41,6 +41,10 @@ func (s *Step) rejectMissing(b *step.Batch, kb *keyed.Batch, lacking []records.L
 func (j *job) rejectConflicts() {
 	k, kb := j.cfg.Keys, j.kb
 	conflicts := kb.Verdict.Refusal.Records
+	why := "its id is known with another record key or value (conflict=reject)"
+	if kb.Rule.Compare != "" {
+		why = "its id is known with another " + kb.Rule.Compare + " (conflict=reject)"
+	}
 	isAny := j.blame(func(sh share) *wire.PartitionResponse {
 		from, _ := slices.BinarySearch(conflicts, sh.first)
 		to, _ := slices.BinarySearch(conflicts, sh.end)
@@ -49,7 +53,7 @@ func (j *job) rejectConflicts() {
 			return nil
 		}
 		a := j.rejection(kb, len(own), func(n int) (int, string) {
-			return own[n] - sh.first, "its id is known with another record key or value (conflict=reject)"
+			return own[n] - sh.first, why
 		})
 		return &a
 	})

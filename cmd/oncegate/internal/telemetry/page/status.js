@@ -146,7 +146,7 @@ function fillRule(item, [r, inDoubt]) {
   const observes = r.mode === 'observe', options = ['conflict', 'missing'].filter(name => r[name] === 'reject');
   const dead = r.dead_letters, commands = dead?.restore ?? [];
   put(title.children[0], r.rule);
-  put(title.children[1], [r.mode, ...options.map(name => `${name}=reject`), ...(dead ? [`dead-letter=${dead.topic}`] : [])].join(' '));
+  put(title.children[1], [r.mode, ...(r.compare ? [`compare=${r.compare}`] : []), ...options.map(name => `${name}=reject`), ...(dead ? [`dead-letter=${dead.topic}`] : [])].join(' '));
   title.children[1].className = `mode ${r.mode}`;
   list(figures, 'figure', [
     ['Stored', r.stored],
@@ -163,7 +163,8 @@ function fillRule(item, [r, inDoubt]) {
     + r.rule.split(' ')[1].split('+').filter(part => Object.hasOwn(identities, part)).map(part => ` ${identities[part]}`).join(''));
   put(doubt, [
     r.lacks && `Most messages have no id: ${r.lacks}.`,
-    r.many_conflict && inDoubt && 'Many messages conflict: they are repeats with a change, or the rule is wrong.',
+    r.many_conflict && inDoubt && (r.compare ? 'Many messages conflict in the parts that the rule compares.'
+      : 'Many messages conflict: they are repeats with a change, or the rule is wrong.'),
   ].filter(Boolean).join(' '));
   letters.hidden = commands.length === 0;
   put(letters.children[0], commands.some(c => c.endsWith('REAL-ID'))
