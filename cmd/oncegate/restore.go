@@ -277,7 +277,7 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 	}
 	line("of these without an id, which another run would put back again", r.WithoutID)
 	line("skipped, since their id is stored", r.Known)
-	line("of these sent after a message that is put back for their record key; if they were a replay and no late repeats, that key now has an older value", r.Overtaken)
+	line("of these sent after a restored message with their record key (if they were part of a replay, check that key)", r.Overtaken)
 	line("skipped, since the topic is compacted and their record key may have a later message", r.Outdated)
 	line("skipped, since "+f.topic+" does not have their partition", r.Misplaced)
 	line("other messages in "+f.deadLetter, r.Foreign)
