@@ -258,3 +258,15 @@ func TestAScriptThatAnACLForbidsIsRefusedForGood(t *testing.T) {
 		}
 	}
 }
+
+func TestProbeNamesAScriptThatAnACLForbids(t *testing.T) {
+	t.Parallel()
+	if redis.Chosen() == redis.Kvrocks {
+		t.Skip("Kvrocks has no ACLs")
+	}
+	server := redis.Start(t)
+	server.Do(t, "acl", "setuser", "default", "-del")
+	if _, err := probe(t, server.Addr); !strings.Contains(fmt.Sprint(err), "refuses EVAL") {
+		t.Error(err)
+	}
+}
