@@ -50,6 +50,7 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 			RejectConflicts: r.RejectConflicts,
 			RejectMissing:   r.RejectMissing,
 			Compare:         r.Compare,
+			Precaution:      r.Precaution,
 		}
 		if r.OnCompacted {
 			rules[i].Parts += records.EnforceCompacted

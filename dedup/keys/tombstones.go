@@ -3,7 +3,8 @@ package keys
 import (
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/replay"
+	"github.com/oncegate/oncegate/internal/recent"
+	"github.com/oncegate/oncegate/internal/sequence"
 )
 
 // Row says what a record does to its record key.
@@ -13,11 +14,22 @@ type Row struct {
 }
 
 // Tombstones remembers the record keys that have had no new value since a tombstone without an id. Their known
-// values are written again. It is for programs that were written for an earlier release; the proxy does not use it.
+// values are written again.
+//
+// Deprecated: the proxy does not use it. It keeps such record keys with the ids.
 type Tombstones struct {
-	memory *replay.Memory
-	shared bool
+	deleted recent.Map[uint64, *tombstone] // by Row.Key
+	count   uint64
+	shared  bool
 }
+
+type tombstone struct {
+	number    uint64
+	by        Stamp
+	newValues []Key // of the last values in flight; their retries don't count as repeats
+}
+
+const maxNewValues = 8
 
 // Passed is what Pass has found.
 type Passed struct {
@@ -37,36 +49,47 @@ type Stamp struct {
 // many. It numbers them from start on; no earlier process may have used these numbers. shared says that
 // the tables come from Shared.
 func NewTombstones(limit int, start uint64, shared bool) *Tombstones {
-	return &Tombstones{replay.NewMemory(limit, start), shared}
+	return &Tombstones{deleted: recent.Map[uint64, *tombstone]{Min: limit}, count: start, shared: shared}
 }
 
 // Meets reports whether a tombstone has deleted one of these record keys.
 func (ts *Tombstones) Meets(rows []Row) bool {
-	return slices.ContainsFunc(rows, func(row Row) bool { return ts.memory.IsDeleted(row.Key) })
+	return slices.ContainsFunc(rows, func(row Row) bool { return ts.deleted.Has(row.Key) })
 }
 
 // Pass is called once for each batch, before it is submitted to t for newSlot. It changes the ids of
 // the records that must be written although they are known. t may be nil if no
 // record has an id. by is the stamp of the first record. The retry of a stored batch must not be given to Pass.
-func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, newSlot Slot, by Stamp) Passed {
-	b := replay.Batch{By: replay.Stamp(by), Records: make([]replay.Record, len(rows))}
+func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, newSlot Slot, by Stamp) (p Passed) {
+	seen, lastDelete := make(map[Key]bool), make(map[uint64]int)
 	for i, row := range rows {
-		b.Records[i] = replay.Record{RecordKey: row.Key, ID: batch[i].Key, Deletes: row.Deletes}
-		if !hasNoID(batch[i]) && t.isKnown(batch[i].Key, newSlot) {
-			b.Records[i].State = replay.Stored
+		if row.Deletes && hasNoID(batch[i]) {
+			lastDelete[row.Key] = i
 		}
 	}
-	found := ts.memory.FindRepeats(b)
-	p := Passed{Ends: found.Ends}
-	for _, again := range found.Again {
-		r := &batch[again.Index]
+	for i, row := range rows {
+		r, at := &batch[i], Stamp{by.ProducerID, by.Epoch, by.Sequence + int32(i)}
+		isKnown := !hasNoID(*r) && (seen[r.Key] || t.isKnown(r.Key, newSlot))
+		seen[r.Key] = true
+		ts.count++
+		last, _ := ts.deleted.Get(row.Key)
 		switch {
-		case again.Cause == replay.NoRoom: // without offsets, that would never end
+		case row.Key == 0, last != nil && at.isBefore(last.by), row.Deletes && isKnown:
+		case row.Deletes:
+			ts.deleted.Put(row.Key, &tombstone{number: ts.count, by: at})
+		case last == nil, hasNoID(*r), p.Ends[row.Key] == last.number:
+		case !isKnown, slices.Contains(last.newValues, r.Key):
+			last.newValues = append(last.newValues[max(0, len(last.newValues)-maxNewValues+1):], r.Key)
+			if p.Ends == nil {
+				p.Ends = make(map[uint64]uint64)
+			}
+			p.Ends[row.Key] = last.number
+		case lastDelete[row.Key] > i:
 		case ts.shared:
 			r.Key, r.Fine = Key{}, Fine{}
 			p.Again++
 		default:
-			r.Key[1] += again.Tombstone
+			r.Key[1] += last.number
 			if !t.isKnown(r.Key, newSlot) {
 				p.Again++
 			}
@@ -75,8 +98,19 @@ func (ts *Tombstones) Pass(t *Table, batch []Record, rows []Row, newSlot Slot, b
 	return p
 }
 
+// isBefore reports whether one producer has sent a before b.
+func (a Stamp) isBefore(b Stamp) bool {
+	return a.ProducerID >= 0 && a.ProducerID == b.ProducerID && a.Epoch == b.Epoch && sequence.After(b.Sequence, a.Sequence)
+}
+
 // Stored records that a batch is stored after Pass was called for it.
-func (ts *Tombstones) Stored(p Passed) { ts.memory.EndTombstones(p.Ends) }
+func (ts *Tombstones) Stored(p Passed) {
+	for recordKey, number := range p.Ends {
+		if last, _ := ts.deleted.Get(recordKey); last != nil && last.number == number {
+			ts.deleted.Delete(recordKey)
+		}
+	}
+}
 
 // isKnown reports whether an id is stored, or pending in another slot than newSlot.
 func (t *Table) isKnown(key Key, newSlot Slot) bool {

@@ -28,6 +28,7 @@ type KeyRule struct {
 	Compare         string        // compare=: the parts in which a conflict differs, in their canonical text
 	RejectMissing   bool          // missing=reject
 	OnCompacted     bool          // compacted=enforce
+	Precaution      string        // precaution=: "on", "off", or "" for auto
 	DeadLetter      string        // dead-letter=: the topic for the records that the rule skips; "" for none
 
 	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which applies to all rules.
@@ -71,6 +72,9 @@ func (r KeyRule) String() string {
 	}
 	if r.OnCompacted {
 		text += " compacted=enforce"
+	}
+	if r.Precaution != "" {
+		text += " precaution=" + r.Precaution
 	}
 	if r.DeadLetter != "" {
 		text += " dead-letter=" + r.DeadLetter
@@ -256,19 +260,34 @@ func (r *KeyRule) setOption(name, value string) (err error) {
 			return fmt.Errorf("compacted=%s can't be used: write compacted=skip or compacted=enforce", value)
 		}
 		r.OnCompacted = word == "enforce"
+	case "precaution":
+		return r.setPrecaution(value)
 	case "dead-letter":
 		return r.setDeadLetter(value)
 	case "dlq", "dlt":
 		return fmt.Errorf("%q is not an option; did you mean dead-letter=%s?", name, value)
 	default:
-		for _, known := range []string{"window", "conflict", "missing", "compacted", "compare", "dead-letter"} {
+		for _, known := range []string{"window", "conflict", "missing", "compacted", "compare", "precaution", "dead-letter"} {
 			if strings.Contains(name, known) && value != "" || input.Edits(name, known) <= 2 {
 				return fmt.Errorf("%q is not an option; did you mean %s=%s?", name, known, value)
 			}
 		}
-		return fmt.Errorf("%q is not an option: use window=TIME, compare=PARTS, conflict=drop, conflict=reject, missing=store, missing=reject, compacted=enforce or dead-letter=TOPIC; a comment begins with #", name)
+		return fmt.Errorf("%q is not an option: use window=TIME, compare=PARTS, conflict=drop, conflict=reject, missing=store, missing=reject, compacted=enforce, precaution=on, precaution=off or dead-letter=TOPIC; a comment begins with #", name)
 	}
 	return err
+}
+
+func (r *KeyRule) setPrecaution(value string) error {
+	word, err := input.Word(value, "on", "off", "auto")
+	switch {
+	case err != nil:
+		return fmt.Errorf("precaution=%s can't be used: write precaution=on, precaution=off or precaution=auto", value)
+	case r.onlyKeyOrContent():
+		return fmt.Errorf("precaution= has no effect, since %s can't tell an old value from a new one: remove the option, or name an id", r.Identity())
+	case word != "auto":
+		r.Precaution = word
+	}
+	return nil
 }
 
 // topicName matches the names that Kafka accepts, and "." and "..".

@@ -42,6 +42,8 @@ func TestRulesAsPeopleTypeThem(t *testing.T) {
 		"a json:id enforce compare=json:Sum+record-key conflict=reject": {
 			"a json:id enforce conflict=reject, Compare = JSON:Sum + Record-Key",
 		},
+		"a json:id enforce precaution=on":          {"a json:id enforce Precaution = ON"},
+		"a header:id enforce precaution=off":       {"a header:id enforce precaution=off"},
 		"a record-key enforce compacted=enforce":   {"a record-key enforce Compacted = ENFORCE"},
 		"a* key enforce dead-letter=Left.Out":      {"a* key enforce Dead-Letter = Left.Out"},
 		"*,!b key observe window=7d dead-letter=b": {"*,!b key observe dead-letter=b, window=7 days"},
@@ -122,6 +124,8 @@ func TestAWrongRuleIsToldWhatToWrite(t *testing.T) {
 		`a* key enforce dead-letter=a.dlq`:             "exclude it with a*,!a.dlq",
 		`a key enforce dead_letter=b`:                  "did you mean dead-letter=b?",
 		`a key enforce dlq=b`:                          "did you mean dead-letter=b?",
+		`a json:id enforce precaution=maybe`:           "write precaution=on, precaution=off",
+		`a key enforce precaution=on`:                  "has no effect",
 		`a key enforce compacted=yes`:                  "write compacted=skip or compacted=enforce",
 		`a key enforce compact=enforce`:                "did you mean compacted=enforce?",
 		`a avro:id enforce`:                            "set SCHEMA_REGISTRY_URL",

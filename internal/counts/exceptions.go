@@ -15,6 +15,7 @@ const (
 	Deleted
 	TooFewReplicas
 	UnknownOffset
+	Overtaken
 )
 
 // IsDuplicate reports whether the message is probably stored twice.
@@ -85,5 +86,10 @@ var Exceptions = [...]Words{
 		What:   "a client sent messages again, and their acknowledgement has the offset -1; they are stored once, but its library may report wrong offsets",
 		Remedy: "don't rely on the offset of a message that was sent again",
 		Mild:   true,
+	},
+	Overtaken: {
+		Name:   "overtaken",
+		What:   "on a compacted topic, a producer stored a new value, and then repeated one that was stored earlier; the repeat is skipped, so if this is a job that runs again, its record key may end with an old value",
+		Remedy: "for a job that runs again, add precaution=on to the rule, and run it once more with the header oncegate-again; if these are late repeats, all is well",
 	},
 }

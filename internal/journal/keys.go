@@ -120,6 +120,12 @@ func (k *Keys) Settled(c *keys.Claim) {
 	})
 }
 
+// Added records entries that belong to no claim. They must all be of one partition.
+func (k *Keys) Added(topic [16]byte, all []keys.Stored) {
+	slot := keys.Slot{Topic: topic, Partition: all[0].Partition, ProducerID: -1}
+	k.write(func(w *itemWriter) { w.settled(slot, k.stored.Topic(topic), time.Now().UnixMilli(), all) })
+}
+
 func (k *Keys) putRules(w *itemWriter) { w.rules(k.stored.Shares(), k.failed) }
 
 // write appends items to the file. If that fails, they exist only in memory. The next call then starts a

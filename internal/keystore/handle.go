@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/replay"
 )
 
 // Store is a connection to the store. Its methods may be called by many goroutines.
@@ -51,6 +52,32 @@ func (s *Store) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time.D
 //
 //go:noinline
 func (s *Store) Free(b *Batch) { s.hidden.(*backend).Free(b) }
+
+// ChangeMarks opens or closes some marks; see backend.ChangeMarks.
+//
+//go:noinline
+func (s *Store) ChangeMarks(in Partition, all []replay.Change, window time.Duration) <-chan struct{} {
+	return s.hidden.(*backend).ChangeMarks(in, all, window)
+}
+
+// ReadMarks reads some marks; see backend.ReadMarks.
+//
+//go:noinline
+func (s *Store) ReadMarks(ctx context.Context, all []MarkQuery) error {
+	return s.hidden.(*backend).ReadMarks(ctx, all)
+}
+
+// CheckedSince returns since when the store has all ids of a topic; see backend.CheckedSince.
+//
+//go:noinline
+func (s *Store) CheckedSince(ctx context.Context, e Enforced) int64 {
+	return s.hidden.(*backend).CheckedSince(ctx, e)
+}
+
+// NoteUnchecked records that the store lacks ids of a topic; see backend.NoteUnchecked.
+//
+//go:noinline
+func (s *Store) NoteUnchecked(topic [16]byte) { s.hidden.(*backend).NoteUnchecked(topic) }
 
 // CountWriters changes the writers of some slots; see backend.CountWriters.
 //

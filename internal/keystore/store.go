@@ -55,6 +55,8 @@ type backend struct {
 	found atomic.Pointer[redis.ClusterClient] // see adoptCluster
 	near  *nearCache
 
+	checked checkedTopics
+
 	mu             sync.Mutex
 	pendingUpdates []*update     // not sent yet
 	unanswered     []*Batch      // see noteUnanswered

@@ -2,12 +2,14 @@ package keystore
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/replay"
 )
 
 // update is the outcome of a claim's ids, to be written to the store. Another Oncegate may have written it
@@ -20,6 +22,8 @@ type update struct {
 	exact  bool      // their values may also be those of pendingAs
 	// Until this time, the new values are set without checking the old ones (see Settle).
 	uncheckedUntil time.Time
+
+	marks []replay.Change // if there are any, it changes the marks with these names instead; see marks.go
 }
 
 // maxPendingUpdates is how many updates may wait to be sent. If there are more, the store is down. Further
@@ -86,11 +90,28 @@ func hasExact(all []keys.Record) bool {
 func (s *backend) addUpdate(all update) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// An update is sent in one piece, so it must be short enough to be sent in time.
-	for i := 0; i < len(all.names) && len(s.pendingUpdates) < maxPendingUpdates; i += maxCommands {
-		some, end := all, min(i+maxCommands, len(all.names))
-		some.names, some.values = all.names[i:end], all.values[i:end]
-		s.pendingUpdates = append(s.pendingUpdates, &some)
+	for some := range all.pieces() {
+		if len(s.pendingUpdates) < maxPendingUpdates {
+			s.pendingUpdates = append(s.pendingUpdates, some)
+		}
+	}
+}
+
+// pieces divides an update into ones that are short enough to be sent in time.
+func (u *update) pieces() iter.Seq[*update] {
+	return func(yield func(*update) bool) {
+		for i := 0; i < len(u.names); i += maxCommands {
+			some, end := *u, min(i+maxCommands, len(u.names))
+			some.names = u.names[i:end]
+			if u.marks != nil {
+				some.marks = u.marks[i:end]
+			} else {
+				some.values = u.values[i:end]
+			}
+			if !yield(&some) {
+				return
+			}
+		}
 	}
 }
 
@@ -115,6 +136,10 @@ return 0`
 
 // appendUpdate adds the commands of an update to a pipeline.
 func (s *backend) appendUpdate(ctx context.Context, pipe redis.Pipeliner, sets *setList, u *update) {
+	if u.marks != nil {
+		appendMarks(ctx, pipe, u)
+		return
+	}
 	var left any = milliseconds(time.Until(u.until))
 	if time.Now().Before(u.uncheckedUntil) {
 		u.uncheckedUntil = time.Time{} // if it is sent again, the store may be another one

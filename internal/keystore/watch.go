@@ -325,6 +325,9 @@ func (s *backend) ping(ctx context.Context) {
 	if err := s.flushUpdates(ctx); err != nil {
 		return
 	}
+	if err := s.syncChecked(ctx); err != nil && !isFinal(err) {
+		return
+	}
 	if lost {
 		s.lost.Store(false)
 	}

@@ -18,7 +18,7 @@ type generation[E any] struct {
 	ends    map[uint64]int64 // by Batch.Partition: the end of the first batch that was stored during the generation
 }
 
-// scope holds the entries of one sender in one partition. The sender is 0 for entries that concern all.
+// scope holds the entries of one sender in one partition.
 type scope struct{ partition, sender uint64 }
 
 // entryKey identifies an entry: a digest of topic and record key, and a sender.

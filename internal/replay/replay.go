@@ -2,20 +2,21 @@
 // sent last. It is a pure core.
 //
 // A program that replays its history sends old records in their order. Those that Oncegate recognises are skipped.
-// But if it stores one of them again, it must also store the later ones of that record key. Three kinds of record
-// may be such an unrecognised repeat:
+// But if it stores one of them again, it must also store the later ones of that record key. Hence one rule:
 //
-//   - A record without an id, such as a tombstone. The repeats after it are stored again, whoever sends them,
-//     until a value with a new id is stored. See tombstones.go.
-//   - On a compacted topic, a value with a new id, while Oncegate may have forgotten ids. The repeats that the
-//     same sender sends after it are stored again. See values.go.
-//   - A retry whose first attempt the log can't show. It counts as a record without an id. See unresolved.go.
+//	A repeat is stored again if an old record was stored after it for its record key.
 //
-// For each of them, the Memory gets an entry under the record key. If there is no room for more entries, all repeats
-// of records that lie before the oldest entry are stored again. See entries.go.
+// Old is what may have been sent before: a record without an id, such as a tombstone; a retry whose first attempt the log
+// can't show (unresolved.go); and a repeat that was stored again. A Mark says where they lie (marks.go). The caller keeps
+// the marks with the ids, so all Oncegates that share the ids follow the same rule.
+//
+// While Oncegate may have forgotten ids, a value with a new id may be old, too. That is only a guess, so it counts only for
+// the repeats of the same sender. This is the precaution (values.go).
 package replay
 
 import (
+	"cmp"
+
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/sequence"
 )
@@ -41,7 +42,9 @@ type Record struct {
 	ID        ID
 	Deletes   bool // it has no id, and deletes or replaces the value of its record key
 	State     State
-	From      int64 // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
+	From      int64  // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
+	Slot      uint64 // a digest of the slot in which it is pending; 0 for another State
+	Mark      Mark   // of its record key; if State is New, only what this process has made of it
 }
 
 // Batch is a batch that is about to be stored.
@@ -49,10 +52,14 @@ type Batch struct {
 	Records   []Record
 	Partition uint64 // a digest of its topic and partition
 	By        Stamp  // the stamp of its first record
-	// Sender is a digest of its producer id or connection, and of its partition. It is 0 unless the topic is compacted.
+	// Sender is a digest of its producer id or connection, and of its partition. It is 0 unless only the last
+	// value of a record key counts.
 	Sender uint64
 	// MayLackIDs says that Oncegate may have forgotten ids whose window is not over.
 	MayLackIDs bool
+	// NoPrecaution says that the user has switched the precaution off.
+	NoPrecaution bool
+	Token        uint64 // that of its EarlyOpenings, or 0
 }
 
 // Stamp is the producer id, epoch and sequence that the client gave a record. ProducerID is −1 for none.
@@ -78,83 +85,104 @@ const (
 	AfterTombstone Cause = iota
 	AfterNewValue
 	NoRoom
-	AfterUnresolved
+	AfterOldValue
 )
 
 // Again is a repeat that must be stored again.
 type Again struct {
 	Index int
 	Cause Cause
-	// Tombstone is the number of the tombstone after which one copy of the record is enough. If it is 0, the
-	// record is stored each time.
-	Tombstone uint64
 }
 
 // Findings is the result of FindRepeats.
 type Findings struct {
 	Again []Again
-	// Ends has the number of each tombstone that a new value of the batch replaces, by Record.RecordKey. It is nil
-	// for none.
-	Ends map[uint64]uint64
+	// Overtaken counts the skipped repeats that a precaution would have stored again; see overtaken.go.
+	Overtaken int
 
 	batch  Batch
-	number uint64 // the number of the first record
+	number uint64         // the number of the first record
+	token  uint64         // for its marks
+	old    map[uint64]int // by record key: the index of its last old record
+	ending map[uint64]int // by record key: the index of a new value that closes its open mark
 }
 
-// Memory holds the entries of all record keys.
+// Memory holds what only one process knows.
 type Memory struct {
 	count      uint64 // each record that FindRepeats gets has a number
-	tombstones entries[tombstone]
 	values     entries[value]
 	failed     recent.Map[attempt, uint64] // the number that the record had
 	unsettled  recent.Map[ID, scope]       // failed records whose offset an entry still waits for
-	unresolved recent.Map[ID, int64]       // see NoteUnresolved
+	unresolved recent.Map[ID, struct{}]    // see NoteUnresolved
+	firsts     recent.Map[entryKey, int64] // see overtaken.go
 }
 
 // NewMemory returns a memory for at least the newest size entries of each kind, and at most twice as many. It numbers
-// the records from start on. No earlier process may have used these numbers.
+// the records from start on. No other process may use these numbers.
 func NewMemory(size int, start uint64) *Memory {
-	return &Memory{
-		count:      start,
-		tombstones: newEntries[tombstone](size),
-		values:     newEntries[value](size),
-		failed:     recent.Map[attempt, uint64]{Min: size},
-		unsettled:  recent.Map[ID, scope]{Min: size},
-		unresolved: recent.Map[ID, int64]{Min: size},
-	}
+	m := &Memory{count: start, values: newEntries[value](size)}
+	m.failed.Min, m.unsettled.Min, m.unresolved.Min, m.firsts.Min = size, size, size, size
+	return m
 }
 
 // FindRepeats finds the repeats in a batch that must be stored again. Call it before the batch is stored, and
 // then call Stored or Failed. Don't call it for an idempotent producer's retry of a stored batch.
 func (m *Memory) FindRepeats(b Batch) *Findings {
-	f := &Findings{batch: b, number: m.count + 1}
+	f := &Findings{batch: b, number: m.count + 1, token: cmp.Or(b.Token, m.count+1)}
 	m.count += uint64(len(b.Records))
-	inBatch := lookAhead{records: b.Records}
+	inBatch, retried := lookAhead{records: b.Records}, 0
+	for i, r := range b.Records {
+		if r.isRetriedTombstone() {
+			retried = i
+		}
+	}
 	for i := range b.Records {
-		if b.Records[i].RecordKey == 0 {
+		r := &b.Records[i]
+		if r.RecordKey == 0 {
 			continue
 		}
-		again, isAgain := m.checkTombstones(f, i, &inBatch)
-		cause, afterValue := m.checkValues(f, i, isAgain, &inBatch)
-		if afterValue {
-			again, isAgain = Again{Index: i, Cause: cause}, true
+		cause, isAgain := f.followsOld(i, &inBatch)
+		if _, isInBatch := f.old[r.RecordKey]; i < retried && !isInBatch { // the mark may be that tombstone's own
+			isAgain = false
+		}
+		if why, afterValue := m.checkValues(f, i, isAgain, &inBatch); afterValue {
+			cause, isAgain = why, true
 		}
 		if isAgain {
-			f.Again = append(f.Again, again)
+			f.Again = append(f.Again, Again{Index: i, Cause: cause})
+		} else {
+			m.watchOvertaken(f, i)
 		}
+		f.noteRecord(i, isAgain || m.unresolved.Has(r.ID) && !inBatch.isKnown(i))
 	}
 	return f
 }
 
-// Stored records that a batch is stored. All that was written for it lies before the offset end. That is 0 if
-// nothing was written, and NoOffset if it is not known.
-func (m *Memory) Stored(f *Findings, end int64) {
-	m.EndTombstones(f.Ends)
-	m.storeValues(f, end)
-	if end > 0 {
-		m.tombstones.noteStored(f.batch.Partition, f.number, end)
-		m.values.noteStored(f.batch.Partition, f.number, end)
+// Written says where the records of a stored batch lie.
+type Written struct {
+	// End is the offset before which all lies that was written for the batch. It is 0 if nothing was written, and NoOffset if
+	// it is not known.
+	End int64
+	// OffsetOf returns the offset of a record's newest copy, or NoOffset.
+	OffsetOf func(i int) int64
+}
+
+// endOf returns an offset before which record i lies, or NoOffset.
+func (w Written) endOf(i int) int64 {
+	if offset := w.OffsetOf(i); offset != NoOffset {
+		return offset + 1
 	}
+	return w.End
+}
+
+// Stored records that a batch is stored. It returns the changes that close its marks.
+func (m *Memory) Stored(f *Findings, w Written) []Change {
+	m.storeValues(f, w)
+	m.storeFirsts(f, w)
+	if w.End > 0 {
+		m.values.noteStored(f.batch.Partition, f.number, w.End)
+	}
+	return f.closings(w)
 }
 
 func (f *Findings) numberOf(i int) uint64 { return f.number + uint64(i) }
@@ -178,13 +206,18 @@ func (l *lookAhead) isKnown(i int) bool {
 	if r.ID == (ID{}) || r.State != New {
 		return r.State != New
 	}
+	return l.firstOf(r.ID) < i
+}
+
+// firstOf returns the index of the first record with an id.
+func (l *lookAhead) firstOf(id ID) int {
 	if l.first == nil {
 		l.first = make(map[ID]int, len(l.records))
 		for n := len(l.records) - 1; n >= 0; n-- {
 			l.first[l.records[n].ID] = n
 		}
 	}
-	return l.first[r.ID] < i
+	return l.first[id]
 }
 
 // isDeletedLater reports whether the batch has a tombstone after record i that is written in any case.

@@ -12,15 +12,17 @@ import (
 type world struct {
 	memory    *Memory // nil in the control
 	known     map[uint64]int64
+	marks     map[uint64]Mark
 	log       []message
 	forgetful bool
+	overtaken int
 }
 
 // message is a value of a row. One with the id 0 is a tombstone.
 type message struct{ row, id uint64 }
 
 func newWorld(size int) *world {
-	w := &world{known: make(map[uint64]int64), forgetful: true}
+	w := &world{known: make(map[uint64]int64), marks: make(map[uint64]Mark), forgetful: true}
 	if size > 0 {
 		w.memory = NewMemory(size, 0)
 	}
@@ -30,7 +32,7 @@ func newWorld(size int) *world {
 func (w *world) batchOf(sender uint64, all []message) Batch {
 	b := Batch{Partition: 1, By: Stamp{ProducerID: -1}, Sender: sender, MayLackIDs: w.forgetful}
 	for _, m := range all {
-		r := Record{RecordKey: m.row, ID: ID{m.id}, Deletes: m.id == 0}
+		r := Record{RecordKey: m.row, ID: ID{m.id}, Deletes: m.id == 0, Mark: w.marks[m.row]}
 		if offset, ok := w.known[m.id]; ok {
 			r.State, r.From = Stored, offset
 		}
@@ -43,7 +45,7 @@ func (w *world) batchOf(sender uint64, all []message) Batch {
 func (w *world) send(sender uint64, size int, all ...message) (written int) {
 	before := len(w.log)
 	for batch := range slices.Chunk(all, size) {
-		p, end := &Findings{}, int64(0)
+		p, end, offsets := &Findings{}, int64(0), slices.Repeat([]int64{NoOffset}, len(batch))
 		if w.memory != nil {
 			p = w.memory.FindRepeats(w.batchOf(sender, batch))
 		}
@@ -55,11 +57,16 @@ func (w *world) send(sender uint64, size int, all ...message) (written int) {
 			if !isKnown && m.id != 0 {
 				w.known[m.id] = int64(len(w.log))
 			}
+			offsets[i] = int64(len(w.log))
 			w.log = append(w.log, m)
 			end = int64(len(w.log))
 		}
 		if w.memory != nil {
-			w.memory.Stored(p, end)
+			w.overtaken += p.Overtaken
+			closings := w.memory.Stored(p, Written{end, func(i int) int64 { return offsets[i] }})
+			for _, c := range append(p.Openings(), closings...) {
+				w.marks[c.RecordKey] = w.marks[c.RecordKey].With(c)
+			}
 		}
 	}
 	return len(w.log) - before
@@ -153,12 +160,12 @@ func TestRepeatsThatChangeNoLastValueAreLeftOut(t *testing.T) {
 func TestFullMemoryStoresOnlyOldRepeatsAgain(t *testing.T) {
 	w := newWorld(10)
 	for n := range uint64(100) {
-		w.send(1, 1, message{row: 1000 + n}, message{row: 1 + n, id: 1 + n})
+		w.send(1, 1, message{row: 1 + n, id: 1 + n})
 	}
-	if written := w.send(2, 1, message{100, 100}, message{99, 99}); written != 0 {
+	if written := w.send(1, 1, message{100, 100}, message{99, 99}); written != 0 {
 		t.Errorf("%d recent repeats are stored", written)
 	}
-	p := w.memory.FindRepeats(w.batchOf(2, []message{{1, 1}}))
+	p := w.memory.FindRepeats(w.batchOf(1, []message{{1, 1}}))
 	if len(p.Again) != 1 || p.Again[0].Cause != NoRoom {
 		t.Errorf("an old repeat: %+v", p.Again)
 	}
@@ -177,6 +184,9 @@ func TestRetryIsNoReplay(t *testing.T) {
 			first.By.ProducerID = 7
 			for i := range retry.Records {
 				retry.Records[i].State = state
+				if state == Pending {
+					retry.Records[i].Slot = 7
+				}
 			}
 			change(w.memory, w.memory.FindRepeats(first), &retry)
 			if again := w.memory.FindRepeats(retry).Again; again != nil {
@@ -213,5 +223,45 @@ func TestRetryOverAnotherConnectionSettlesTheMark(t *testing.T) {
 	}
 	if written := w.send(1, 1, message{1, 7}); written != 1 {
 		t.Error("a value that lies before the marked one was not stored again")
+	}
+}
+
+// A job's first value has failed, and its second is stored. Then the job runs again.
+func TestJobThatRunsAgain(t *testing.T) {
+	open, paid := message{1, 1}, message{1, 2}
+	for _, size := range []int{1, 2} {
+		for _, precaution := range []bool{false, true} {
+			w := newWorld(100)
+			w.forgetful = precaution
+			w.send(1, size, paid)
+			w.send(2, size, open, paid)
+			if endsRight := lastValues(w.log)[1] == paid.id; endsRight != precaution || endsRight == (w.overtaken == 1) {
+				t.Errorf("batches of %d, precaution %v: the log is %v, and %d are counted", size, precaution, w.log, w.overtaken)
+			}
+		}
+	}
+	w := newWorld(100)
+	w.forgetful = false
+	w.send(1, 1, open, paid, open)
+	if w.overtaken != 0 {
+		t.Error("a late repeat of the sender's own value is counted")
+	}
+}
+
+// The first value is still pending from the first run, and its slot is empty. The second run fills it.
+func TestJobWhoseFailedValueIsPending(t *testing.T) {
+	for _, together := range []bool{false, true} {
+		w := newWorld(100)
+		w.send(1, 1, message{1, 2})
+		both := w.batchOf(2, []message{{1, 1}, {1, 2}})
+		both.Records[0].State, both.Records[0].Slot = Pending, 7
+		if !together {
+			first := both
+			first.Records, both.Records = both.Records[:1], both.Records[1:]
+			w.memory.Stored(w.memory.FindRepeats(first), Written{2, func(int) int64 { return 1 }})
+		}
+		if again := w.memory.FindRepeats(both).Again; len(again) != 1 {
+			t.Errorf("together %v: stored again: %+v", together, again)
+		}
 	}
 }

@@ -8,12 +8,12 @@ import (
 // noSender stands for a topic that is not compacted.
 const noSender = 0
 
-// leaveUnresolved frees the ids of some messages, whose slot begins at the offset from.
-func (w *world) leaveUnresolved(from int64, all ...message) {
+// leaveUnresolved frees the ids of some messages.
+func (w *world) leaveUnresolved(all ...message) {
 	for _, m := range all {
 		delete(w.known, m.id)
 		if w.memory != nil {
-			w.memory.NoteUnresolved(ID{m.id}, from)
+			w.memory.NoteUnresolved(ID{m.id})
 		}
 	}
 }
@@ -26,7 +26,7 @@ func TestRetryOfUnresolvedRecordsKeepsLastValues(t *testing.T) {
 		w.send(noSender, batchSize, history...)
 		for i, m := range history {
 			if unresolved>>i&1 == 1 {
-				w.leaveUnresolved(int64(i-i%batchSize), m)
+				w.leaveUnresolved(m)
 			}
 		}
 		for range 2 {
@@ -50,10 +50,10 @@ func TestRetryOfUnresolvedRecordsKeepsLastValues(t *testing.T) {
 }
 
 func TestRepeatsAfterAnUnresolvedRecord(t *testing.T) {
-	older, unresolved, newer, otherRow, fresh := message{1, 1}, message{1, 2}, message{1, 3}, message{2, 4}, message{1, 5}
+	unresolved, newer, otherRow, fresh := message{1, 2}, message{1, 3}, message{2, 4}, message{1, 5}
 	w := newWorld(100)
-	w.send(noSender, 1, older, unresolved, newer, otherRow)
-	w.leaveUnresolved(1, unresolved)
+	w.send(noSender, 1, unresolved, newer, otherRow)
+	w.leaveUnresolved(unresolved)
 	for _, step := range []struct {
 		name    string
 		message message
@@ -61,11 +61,11 @@ func TestRepeatsAfterAnUnresolvedRecord(t *testing.T) {
 	}{
 		{"its retry", unresolved, 1},
 		{"its next retry", unresolved, 0},
-		{"an older value", older, 0},
 		{"another record key", otherRow, 0},
 		{"a newer value", newer, 1},
+		{"its next retry", newer, 0},
 		{"a value with a new id", fresh, 1},
-		{"a repeat after that", newer, 0},
+		{"its repeat", fresh, 0},
 	} {
 		if written := w.send(noSender, 1, step.message); written != step.written {
 			t.Errorf("%s is written %d times, want %d", step.name, written, step.written)
@@ -79,7 +79,7 @@ func TestFindAfterUnresolved(t *testing.T) {
 	w := newWorld(100)
 	w.send(noSender, len(batch), batch...)
 	first := w.memory.FindRepeats(w.batchOf(noSender, batch))
-	w.leaveUnresolved(int64(len(batch)), batch[1]) // the slot of a second copy
+	w.leaveUnresolved(batch[1])
 	again := w.memory.FindAfterUnresolved(first, w.batchOf(noSender, batch)).Again
 	if len(again) != 1 || again[0].Index != 3 {
 		t.Errorf("stored again: %v, want only the last record", again)

@@ -11,6 +11,10 @@ type value struct {
 	end     int64  // all that the sender has written for the record key lies before this offset
 	writing uint64 // the number of the last such record, if end does not include it yet
 	again   uint64 // the number of the last repeat that was stored again
+
+	// A pending value is new if its slot turns out to be empty.
+	pending uint64 // the number of the last one, if end does not include it yet
+	slot    uint64 // the slot of the last one
 }
 
 // attempt is a record for which its sender got no success.
@@ -23,7 +27,7 @@ type attempt struct {
 // says that it is a repeat which may be stored again for another reason.
 func (m *Memory) checkValues(f *Findings, i int, isWritten bool, inBatch *lookAhead) (_ Cause, isAgain bool) {
 	b, r := &f.batch, &f.batch.Records[i]
-	if b.Sender == 0 || r.Deletes {
+	if b.Sender == 0 || b.NoPrecaution || r.Deletes {
 		return 0, false
 	}
 	key, number, at := entryKey{r.RecordKey, b.Sender}, f.numberOf(i), f.stampOf(i)
@@ -41,24 +45,26 @@ func (m *Memory) checkValues(f *Findings, i int, isWritten bool, inBatch *lookAh
 		}
 		isUnchecked := r.ID == ID{} // the store is down
 		if b.MayLackIDs || hasEntry || isUnchecked {
-			entry.last = r.ID
+			entry.last, entry.slot = r.ID, 0
 			entry.writing = number
 			m.values.put(key, b.Partition, number, entry)
 		}
 		return 0, false
 	case isRetry, hasEntry && r.ID == entry.last:
 		return 0, false
-	case hasEntry && (entry.writing != 0 || r.From < entry.end):
+	case hasEntry && entry.writing != 0:
+	case hasEntry && (entry.pending != 0 || r.From < entry.end) && (r.Slot == 0 || r.Slot != entry.slot):
 	case hasEntry && isWritten:
 	case !hasEntry && r.State != New && m.values.mayHaveForgotten(scope{b.Partition, b.Sender}, r.From):
 		cause = NoRoom
 	default:
-		if !hasEntry && b.MayLackIDs && r.State == Pending { // the record may be the retry of a new value, over another connection
-			m.values.put(key, b.Partition, number, value{last: r.ID, by: at, end: r.From})
+		if (hasEntry || b.MayLackIDs) && r.State == Pending { // the record may be the retry of a new value, over another connection
+			entry.last, entry.by, entry.pending, entry.slot = r.ID, at, number, r.Slot
+			m.values.put(key, b.Partition, number, entry)
 		}
 		return 0, false
 	}
-	entry.last = ID{}
+	entry.last, entry.slot = ID{}, 0
 	entry.writing = number
 	entry.again = number
 	m.values.put(key, b.Partition, number, entry)
@@ -66,8 +72,8 @@ func (m *Memory) checkValues(f *Findings, i int, isWritten bool, inBatch *lookAh
 }
 
 // storeValues updates the entries of values after a batch is stored.
-func (m *Memory) storeValues(f *Findings, end int64) {
-	b := &f.batch
+func (m *Memory) storeValues(f *Findings, w Written) {
+	b, end := &f.batch, w.End
 	if b.Sender == 0 {
 		return
 	}
@@ -78,13 +84,17 @@ func (m *Memory) storeValues(f *Findings, end int64) {
 			m.settleFailed(b, r, end)
 		}
 		entry, hasEntry := m.values.get(key)
+		if hasEntry && entry.pending == f.numberOf(i) && w.endOf(i) != NoOffset {
+			entry.end, entry.pending = max(entry.end, w.endOf(i)), 0
+			m.values.replace(key, entry)
+		}
 		switch {
 		case !hasEntry || entry.writing != f.numberOf(i):
 		case !b.MayLackIDs && r.State == New && r.ID != ID{} && r.ID == entry.last: // the value is newer than all known ones
 			m.values.remove(key)
 		case end != NoOffset:
 			entry.end = max(entry.end, end, r.From)
-			entry.writing = 0
+			entry.writing, entry.pending = 0, 0
 			m.values.replace(key, entry)
 		}
 	}

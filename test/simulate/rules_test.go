@@ -126,7 +126,8 @@ func (p plan) hasReplay() bool {
 }
 
 // verifyReplay checks the log after a plan with replays. If the first replay has stored anything for a record key,
-// that ends with its newest value. The last replay has only known ids, and stores nothing.
+// that ends with its newest value. The last replay has only known ids. It stores nothing, unless the first has stored a
+// repeat again, after another message of that record key. That repeat is an old record.
 func (b *book) verifyReplay() {
 	var old, twice finding
 	for _, key := range slices.Sorted(maps.Keys(b.rows)) {
@@ -137,7 +138,8 @@ func (b *book) verifyReplay() {
 		if last.of.plan.replaysAt > 0 && last.content != newest.content {
 			old.add(last, newest)
 		}
-		if b.w.dedup && last.of == b.w.streams[len(b.w.streams)-1] {
+		ofFirstReplay := slices.DeleteFunc(slices.Clone(stored), func(m *message) bool { return m.of != b.w.streams[1] })
+		if b.w.dedup && last.of == b.w.streams[len(b.w.streams)-1] && len(ofFirstReplay) < 2 {
 			twice.add(last)
 		}
 		b.w.sum.duplicates += len(stored) - len(row)/len(b.w.streams)

@@ -42,7 +42,7 @@ type Content struct {
 	RetryCounters   []records.Counter // headers that a notice names if their records are left out
 	ValueDigests    []keys.Record     // see Keys.CountOtherValues; nil unless the rule is about record keys
 	RecordKeys      []keys.Row        // see ReadRecordKeys
-	Compacted       bool              // the topic is compacted, so a repeat may have to be stored again
+	Compacted       bool              // only the last value of a record key counts: the topic is compacted, or the rule says so
 	OldestTimestamp int64
 }
 
@@ -67,6 +67,7 @@ type Lookup struct {
 	UnusedSlots []keys.Slot
 
 	withoutDigest undigested
+	hasRepeats    bool // a shared store has known some of its ids
 }
 
 // Decision is what the core has decided on a batch, and the result.
@@ -79,8 +80,13 @@ type Decision struct {
 	SlotUnreadable bool   // one of its slots could not be read
 	Counted        []bool // for each record, whether an earlier turn has counted it as stored; nil if none has
 
-	replay *replay.Findings // nil if the batch has no RecordKeys
-	end    int64            // see replay.Memory.Stored
+	replay       *replay.Findings       // nil if the batch has no RecordKeys
+	end          int64                  // see replay.Written
+	offsets      []int64                // see NoteWritten
+	checkedSince int64                  // see KeyStore
+	sharedMarks  map[uint64]replay.Mark // those that a shared store has for its repeats, by record key
+	openings     []<-chan struct{}      // see AwaitOpenings
+	token        uint64                 // see replay.Batch
 }
 
 // CanSkipLookup reports whether the batch's next turn writes into a slot that its table knows. If slots can't be

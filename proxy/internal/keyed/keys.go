@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/identity"
 	"github.com/oncegate/oncegate/internal/journal"
 	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
@@ -44,7 +45,7 @@ type Keys struct {
 	rules        atomic.Pointer[Rules]
 	rulesChanged atomic.Bool
 	rebuilding   atomic.Bool // ids are being read from the topics
-	tombstones   sync.Map    // has the id of each topic that has had a tombstone without an id, or an unresolved record
+	withOld      sync.Map    // has the id of each topic for which this process has met an old record; see package replay
 	startedAt    int64       // in milliseconds
 
 	mu       sync.Mutex
@@ -55,6 +56,7 @@ type Keys struct {
 	observed *keys.Memory // the ids of rules that only observe; nil until there is one
 	values   *keys.Window // see CountOtherValues; nil until it is needed
 	replays  *replay.Memory
+	marks    recent.Map[markName, replay.Mark] // see marks.go
 	sweptAt  time.Time
 
 	order     *keys.Order
@@ -81,6 +83,7 @@ func New(cfg Config) (*Keys, error) {
 		compacted: make(map[[16]byte]bool),
 		logEnds:   logEnds{current: make(map[topics.Partition]int64)},
 	}
+	k.marks.Min = minRecordKeys
 	k.rules.Store(newRules(cfg.Rules, cfg.Window))
 	if cfg.Store != nil {
 		k.store = &sharedStore{k: k, server: cfg.Store}
@@ -146,7 +149,6 @@ func (k *Keys) Sweep(at time.Time, now, idle uint32) {
 	if k == nil {
 		return
 	}
-	k.store.watch(at)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.enforced.Sweep(at.UnixMilli())

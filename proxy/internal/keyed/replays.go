@@ -1,8 +1,10 @@
 package keyed
 
 import (
+	"context"
 	"hash/maphash"
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -11,45 +13,66 @@ import (
 	"github.com/oncegate/oncegate/internal/records"
 	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/internal/sequence"
+	"github.com/oncegate/oncegate/proxy/internal/topics"
 )
 
 // Sometimes a repeat must be stored again, so that its record key ends with the value that was sent last.
 // The core replay decides that. This file connects it with the table of ids.
 
-// minRecordKeys is how many record keys are remembered at least, both for tombstones and for values. They take up to
-// about 30 MiB.
+// minRecordKeys is for how many record keys this process keeps each kind of entry at least. All take up to about 30 MiB.
 const minRecordKeys = 50_000
 
-// ReadRecordKeys sets kb.RecordKeys if a repeat in the batch may have to be stored again. That is so on a compacted
-// topic, and on a topic that has had a tombstone without an id or an unresolved record.
+// ReadRecordKeys sets kb.RecordKeys if the batch may have an old record, or a new value that matters to later repeats.
+// Otherwise PrepareReplays reads them, if the batch has repeats.
 func (kb *Batch) ReadRecordKeys(k *Keys, got *records.Keyed, decoded *records.Batch) {
-	_, hasTombstones := k.tombstones.Load(kb.TopicID)
-	if !hasTombstones && slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return l.Tombstone }) {
-		k.tombstones.Store(kb.TopicID, nil)
-		hasTombstones = true
+	_, hadOld := k.withOld.Load(kb.TopicID)
+	if !hadOld && slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return l.Tombstone }) {
+		k.withOld.Store(kb.TopicID, nil)
+		hadOld = true
 	}
-	if !hasTombstones && !kb.Compacted {
-		return
+	if hadOld || kb.Compacted {
+		kb.setRecordKeys(kb.recordKeysOf(decoded, len(got.Records)), got.Lacking)
 	}
-	kb.RecordKeys = kb.recordKeysOf(decoded, len(got.Records))
-	kb.withoutDigest.recordKeys = kb.RecordKeys
-	for _, l := range got.Lacking {
-		kb.RecordKeys[l.Record].Deletes = l.Tombstone
+}
+
+func (kb *Batch) setRecordKeys(rows []keys.Row, lacking []records.Lacking) {
+	kb.RecordKeys, kb.withoutDigest.recordKeys = rows, rows
+	for _, l := range lacking {
+		rows[l.Record].Deletes = l.Tombstone
 		if !l.Tombstone {
-			kb.RecordKeys[l.Record].Key = 0
+			rows[l.Record].Key = 0
 		}
 	}
 }
 
 // UpdateRecordKeys calls ReadRecordKeys for a batch that was read before its topic had a reason for that.
 func (kb *Batch) UpdateRecordKeys(k *Keys, raw []byte) {
-	if _, hasTombstones := k.tombstones.Load(kb.TopicID); !hasTombstones || kb.RecordKeys != nil {
+	if _, hadOld := k.withOld.Load(kb.TopicID); hadOld {
+		kb.ensureRecordKeys(raw)
+	}
+}
+
+func (kb *Batch) ensureRecordKeys(raw []byte) {
+	if kb.RecordKeys != nil || kb.IsUnreadable {
 		return
 	}
-	if decoded, err := records.Open(raw); err == nil {
-		kb.ReadRecordKeys(k, &records.Keyed{Records: kb.Records, Lacking: kb.WithoutID}, decoded)
-		decoded.Release()
+	if rows := kb.decodeRecordKeys(raw); rows != nil {
+		kb.setRecordKeys(rows, kb.WithoutID)
 	}
+}
+
+// PrepareReplays gets what MarkReplays needs for some batches whose ids are looked up. It waits for a shared store if they
+// have repeats.
+func (k *Keys) PrepareReplays(ctx context.Context, all []*Batch) error {
+	for _, kb := range all {
+		if k.store.hasRepeats(kb) {
+			kb.ensureRecordKeys(kb.Raw)
+		}
+		if kb.Compacted && kb.Rule.Precaution == "" {
+			kb.checkedSince = k.store.checkedSince(ctx, kb)
+		}
+	}
+	return k.store.readMarks(ctx, all)
 }
 
 // recordKeysOf returns a digest of the record key for each of the batch's count records.
@@ -76,22 +99,39 @@ func (kb *Batch) decodeRecordKeys(raw []byte) []keys.Row {
 	return kb.recordKeysOf(decoded, len(kb.Records))
 }
 
-// HasDeletedRecordKey reports whether a tombstone without an id has deleted one of the batch's record keys.
+// HasDeletedRecordKey reports whether this process has written an old record for one of the batch's record keys.
 func (kb *Batch) HasDeletedRecordKey(k *Keys) bool {
-	return kb.RecordKeys != nil && k.isAnyDeleted(kb.RecordKeys)
-}
-
-func (k *Keys) isAnyDeleted(rows []keys.Row) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.ContainsFunc(rows, func(row keys.Row) bool { return k.replays.IsDeleted(row.Key) })
+	return slices.ContainsFunc(kb.RecordKeys, func(row keys.Row) bool { return k.marks.Has(kb.markName(row.Key)) })
 }
 
-// HasValuesAfterTombstone reports whether the batch has new values for record keys that a tombstone has deleted.
-func (kb *Batch) HasValuesAfterTombstone() bool { return kb.replay != nil && kb.replay.Ends != nil }
+// HasValuesAfterTombstone reports whether the batch has new values that close open marks.
+func (kb *Batch) HasValuesAfterTombstone() bool { return kb.replay != nil && kb.replay.HasClosings() }
+
+// Overtaken returns replay.Findings.Overtaken.
+func (kb *Batch) Overtaken() int {
+	if kb.replay == nil {
+		return 0
+	}
+	return kb.replay.Overtaken
+}
+
+// openEarly opens the marks of a batch's tombstones, before its ids are looked up.
+func (k *Keys) openEarly(kb *Batch) {
+	if kb.token != 0 || kb.RecordKeys == nil || len(kb.WithoutID) == 0 {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if all := k.replays.EarlyOpenings(k.replayOf(kb, kb.RecordKeys)); all != nil {
+		kb.token = all[0].Token
+		k.changeMarks(kb, all)
+	}
+}
 
 // MarkReplays finds the repeats that must be stored again, and changes their ids so that they count as new.
-// It returns the cause for each. If the batch has ids, they must be looked up first.
+// It returns the cause for each. If the batch has ids, PrepareReplays must come first.
 func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 	if kb.RecordKeys == nil {
 		return nil
@@ -100,9 +140,6 @@ func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 	defer k.mu.Unlock()
 	kb.replay = k.replays.FindRepeats(k.replayOf(kb, kb.RecordKeys))
 	kb.RecordKeys = nil // later turns would find the batch's own records stored
-	if len(kb.replay.Again) == 0 {
-		return nil
-	}
 	return k.changeIDs(kb)
 }
 
@@ -117,20 +154,16 @@ func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c := kb.Verdict.Claim
-	from := c.Slot.From
-	if c.Slot.Partition != kb.Producer.Partition {
-		from = replay.NoOffset
-	}
 	for _, r := range c.Records() {
 		if _, stored := kb.Table.Place(r.Key); !stored && !kb.isPending(r) {
-			k.replays.NoteUnresolved(r.Key, from)
+			k.replays.NoteUnresolved(r.Key)
 			isAnyFree = true
 		}
 	}
 	if !isAnyFree {
 		return false
 	}
-	k.tombstones.Store(kb.TopicID, nil)
+	k.withOld.Store(kb.TopicID, nil)
 	kb.replay = k.replays.FindAfterUnresolved(kb.replay, k.replayOf(kb, rows))
 	k.changeIDs(kb)
 	return true
@@ -139,47 +172,64 @@ func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
 // replayOf describes a batch for the core.
 func (k *Keys) replayOf(kb *Batch, rows []keys.Row) replay.Batch {
 	b := replay.Batch{
-		Records:   make([]replay.Record, len(rows)),
 		Partition: digest(sender{topic: kb.TopicID, partition: kb.Identity.Partition}),
 		By:        replay.Stamp{ProducerID: -1},
 	}
-	for i, row := range rows {
-		b.Records[i] = replay.Record{RecordKey: row.Key, ID: kb.Records[i].Key, Deletes: row.Deletes}
+	if kb.Producer.ID >= 0 {
+		b.By = replay.Stamp{ProducerID: kb.Producer.ID, Epoch: kb.Epoch, Sequence: kb.BaseSequence}
 	}
-	if !kb.LookedUp { // no record has an id, and the client has no producer id
+	if kb.LookedUp {
+		k.store.registerTopic(kb.TopicID, kb)
+	}
+	b.Records, b.Token = kb.recordsOf(rows), kb.token
+	clear(b.Records[:k.countRetried(kb)])
+	if !kb.LookedUp {
 		return b
 	}
-	k.store.registerTopic(kb.TopicID, kb)
-	b.By = replay.Stamp{ProducerID: kb.Producer.ID, Epoch: kb.Epoch, Sequence: kb.BaseSequence}
-	clear(b.Records[:k.countRetried(kb)])
-	kb.setStates(b.Records)
-	b.Sender = kb.sender()
-	b.MayLackIDs = k.mayLackIDs(kb.Rule)
+	for i := range b.Records {
+		if r := &b.Records[i]; r.RecordKey != 0 {
+			r.Mark = k.store.markOf(kb, r.RecordKey)
+		}
+	}
+	b.Sender, b.NoPrecaution = kb.sender(), kb.Rule.Precaution == PrecautionOff
+	b.MayLackIDs = kb.Rule.Precaution == PrecautionOn || b.Sender != 0 && !b.NoPrecaution && k.mayLackIDs(kb)
 	return b
 }
 
-// changeIDs gives another id, or none, to each repeat that the core wants stored again. It returns the causes.
+// recordsOf describes the batch's records for the core, without their marks. With ids in memory, the lock must be held.
+func (kb *Batch) recordsOf(rows []keys.Row) []replay.Record {
+	all := make([]replay.Record, len(rows))
+	for i, row := range rows {
+		all[i] = replay.Record{RecordKey: row.Key, ID: kb.Records[i].Key, Deletes: row.Deletes}
+	}
+	if kb.LookedUp {
+		kb.setStates(all)
+	}
+	return all
+}
+
+// changeIDs gives another id, or none, to each repeat that the core wants stored again, and opens the marks of all old
+// records. It returns the causes.
 func (k *Keys) changeIDs(kb *Batch) (causes []replay.Cause) {
-	refusal := kb.Table.Refuses(kb.Records)
+	var refusal *keys.Refusal
+	if len(kb.replay.Again) > 0 {
+		refusal = kb.Table.Refuses(kb.Records)
+	}
 	for _, again := range kb.replay.Again {
-		salt := again.Tombstone
-		if salt == 0 && kb.Producer.ID >= 0 { // the record's retry then gets the same id, and finds its slot
-			salt = digest(replay.Stamp{ProducerID: kb.Producer.ID, Epoch: kb.Epoch, Sequence: kb.BaseSequence + int32(again.Index)})
-		}
-		switch {
-		case again.Tombstone == 0 && refusal != nil && slices.Contains(refusal.Records, again.Index):
+		switch r := &kb.Records[again.Index]; {
+		case refusal != nil && slices.Contains(refusal.Records, again.Index):
 			continue // the record is a conflict, not a repeat
-		case salt == 0 || k.store.IsShared(): // in a shared store, another id would need another claim
+		case kb.Producer.ID < 0 || k.store.IsShared(): // in a shared store, another id would need another claim
 			kb.dropID(again.Index)
-		default:
-			r := &kb.Records[again.Index]
-			r.Key[1] += salt
+		default: // the record's retry gets the same id, and finds its slot
+			r.Key[1] += digest(replay.Stamp{ProducerID: kb.Producer.ID, Epoch: kb.Epoch, Sequence: kb.BaseSequence + int32(again.Index)})
 			if _, stored := kb.Table.Place(r.Key); stored || kb.isPending(*r) {
 				continue
 			}
 		}
 		causes = append(causes, again.Cause)
 	}
+	k.changeMarks(kb, kb.replay.Openings())
 	return causes
 }
 
@@ -245,7 +295,7 @@ func (kb *Batch) setStates(all []replay.Record) {
 			if slot == nil || *slot == kb.NewSlot || slices.Contains(kb.UnusedSlots, *slot) {
 				continue
 			}
-			r.State, r.From = replay.Pending, slot.From
+			r.State, r.From, r.Slot = replay.Pending, slot.From, digest(*slot)
 			at.Partition = slot.Partition
 		default:
 			continue
@@ -283,13 +333,53 @@ func (kb *Batch) noteEnd(offset int64, n int) {
 	}
 }
 
+// NoteWritten records that the records of the batch's verdict lie in its own partition, in their order, from an offset on.
+func (kb *Batch) NoteWritten(offset int64) {
+	if kb.replay == nil || offset < 0 || kb.Verdict.Claim.Slot.Partition != kb.Producer.Partition {
+		return
+	}
+	if kb.offsets == nil {
+		kb.offsets = slices.Repeat([]int64{replay.NoOffset}, len(kb.Records))
+	}
+	for rank, i := range kb.Verdict.Write {
+		kb.offsets[i] = offset + int64(rank)
+	}
+}
+
 // storeReplay tells the core that a batch's client gets a success.
 func (k *Keys) storeReplay(kb *Batch) {
-	if kb.replay != nil {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		k.replays.Stored(kb.replay, kb.end)
+	if kb.replay == nil {
+		return
 	}
+	kb.AwaitOpenings()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	offsetOf := func(i int) int64 {
+		if kb.offsets != nil && kb.offsets[i] != replay.NoOffset {
+			return kb.offsets[i]
+		}
+		if kb.Table != nil {
+			if at, stored := kb.Table.Place(kb.Records[i].Key); stored && at.Partition == kb.Producer.Partition {
+				return at.Offset
+			}
+		}
+		return replay.NoOffset
+	}
+	k.enforced.SetTime(time.Now().UnixMilli())
+	k.changeMarks(kb, k.replays.Stored(kb.replay, replay.Written{End: kb.end, OffsetOf: offsetOf}))
+}
+
+// NoteStoredWithoutSlot is NoteClientSuccess for a batch that has needed no slot. It lies at an offset, which may be unknown.
+func (k *Keys) NoteStoredWithoutSlot(kb *Batch, offset int64) {
+	if kb.replay == nil || kb.NeedsSlot() || offset < 0 {
+		return
+	}
+	kb.end, kb.offsets = offset+int64(len(kb.Records)), make([]int64, len(kb.Records))
+	for i := range kb.offsets {
+		kb.offsets[i] = offset + int64(i)
+	}
+	k.NoteLogEnd(topics.Partition{Topic: kb.Producer.Topic, Index: kb.Producer.Partition}, kb.end)
+	k.storeReplay(kb)
 }
 
 // failReplay tells the core that a batch's client gets no success.

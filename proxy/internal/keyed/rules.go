@@ -39,7 +39,16 @@ type Rule struct {
 	// Compare names the parts in which a conflict differs from the stored record, in the canonical text of an
 	// identity. If it is empty, record key and value are compared.
 	Compare string
+	// Precaution is "on" or "off". If it is empty, the precaution for replays holds on compacted topics while ids may
+	// be missing.
+	Precaution string
 }
+
+// The values of Rule.Precaution.
+const (
+	PrecautionOn  = "on"
+	PrecautionOff = "off"
+)
 
 // Identity returns the rule's identity for a topic id. Keys.Identity adds the
 // Schema Registry.
@@ -99,6 +108,9 @@ func sum(all []Rule, window time.Duration) uint32 {
 		}
 		if r.Compare != "" {
 			texts[i] += fmt.Sprintf("{compare %q}", r.Compare)
+		}
+		if r.Precaution != "" {
+			texts[i] += "{precaution " + r.Precaution + "}"
 		}
 	}
 	return crc32.ChecksumIEEE(fmt.Append(nil, texts, window))

@@ -2,9 +2,9 @@ package keyed
 
 import (
 	"context"
-	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/replay"
 )
 
 // KeyStore keeps the ids of stored and pending records. There are two:
@@ -68,8 +68,14 @@ type KeyStore interface {
 	stats() Stats
 	// leaveUnused removes the batch from the writers of its UnusedSlots.
 	leaveUnused(kb *Batch)
-	// watch records whether the store is down. It is called regularly.
-	watch(now time.Time)
+	// hasRepeats reports whether some ids of a batch are stored, or pending for another batch.
+	hasRepeats(kb *Batch) bool
+	// readMarks gets the marks that markOf needs.
+	readMarks(ctx context.Context, all []*Batch) error
+	// checkedSince returns the time since which no id of a batch's topic is missing, in milliseconds.
+	checkedSince(ctx context.Context, kb *Batch) int64
+	// NoteUnchecked records that records are written to a topic without a check of their ids.
+	NoteUnchecked(topicID [16]byte)
 
 	// The following are called with Keys.mu held.
 
@@ -81,6 +87,8 @@ type KeyStore interface {
 	beforeNewRules(now int64)
 	// completeSince returns the time since which the store itself has lost no id, in milliseconds.
 	completeSince(now int64) int64
-	// checkedSince returns the time since which all writers are known to have checked their ids, in milliseconds.
-	checkedSince() int64
+	// markOf returns the mark of a record key in the batch's partition.
+	markOf(kb *Batch, recordKey uint64) replay.Mark
+	// saveMarks saves some openings or some closings. Keys.marks has them already.
+	saveMarks(kb *Batch, all []replay.Change)
 }

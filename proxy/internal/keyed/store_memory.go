@@ -9,17 +9,20 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/proxy/internal/receipts"
 )
 
 // memoryStore is the KeyStore of one process. The ids are in Keys.table, and in the journal if there is one.
 type memoryStore struct {
-	k      *Keys
-	rivals rivals
+	k           *Keys
+	rivals      rivals
+	uncheckedAt recent.Map[[16]byte, int64] // by topic id, in milliseconds; guarded by Keys.mu
 }
 
 func (m *memoryStore) open() (err error) {
 	k := m.k
+	m.uncheckedAt.Min = maxRemembered
 	k.makeTable(int(k.Bytes / keys.KeyBytes))
 	if k.Journal.Dir != "" {
 		cfg := k.Journal
@@ -131,6 +134,33 @@ func (m *memoryStore) stats() Stats {
 	return stats
 }
 
+func (m *memoryStore) hasRepeats(kb *Batch) bool {
+	m.k.mu.Lock()
+	defer m.k.mu.Unlock()
+	m.registerTopic(kb.TopicID, kb)
+	return kb.Table.Knows(kb.Records) || kb.Table.Pending() > 0 && slices.ContainsFunc(kb.Records, kb.isPending)
+}
+
+func (m *memoryStore) checkedSince(_ context.Context, kb *Batch) int64 {
+	k, now := m.k, time.Now().UnixMilli()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	uncheckedAt, _ := m.uncheckedAt.Get(kb.TopicID)
+	all := k.Rules().all
+	for i := range all {
+		if &all[i] == kb.Rule {
+			return max(uncheckedAt, k.shareOf(i).Whole())
+		}
+	}
+	return now // the rule was removed
+}
+
+func (m *memoryStore) NoteUnchecked(topicID [16]byte) {
+	m.k.mu.Lock()
+	defer m.k.mu.Unlock()
+	m.uncheckedAt.Put(topicID, time.Now().UnixMilli())
+}
+
 func (m *memoryStore) registerTopic(topicID [16]byte, kb *Batch) {
 	m.k.enforced.Meet(topicID, kb.Topic, m.k.WindowOf(kb.Rule).Milliseconds())
 }
@@ -147,7 +177,5 @@ func (m *memoryStore) BeginTurn(*Batch)                {}
 func (m *memoryStore) Release(context.Context, *Batch) {}
 func (m *memoryStore) IsExpired(*Batch) bool           { return false }
 func (m *memoryStore) leaveUnused(*Batch)              {}
-func (m *memoryStore) watch(time.Time)                 {}
 func (m *memoryStore) beforeNewRules(int64)            {}
 func (m *memoryStore) completeSince(int64) int64       { return 0 }
-func (m *memoryStore) checkedSince() int64             { return 0 }

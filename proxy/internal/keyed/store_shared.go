@@ -3,8 +3,11 @@ package keyed
 import (
 	"cmp"
 	"context"
-	"sync/atomic"
+	"fmt"
+	"slices"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/keystore"
@@ -16,7 +19,6 @@ import (
 type sharedStore struct {
 	k        *Keys
 	server   *keystore.Store
-	downAt   atomic.Int64               // when the server was last seen down, in milliseconds
 	searches recent.Map[keys.Slot, int] // the number of failed searches; guarded by Keys.mu
 }
 
@@ -38,15 +40,13 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 	now := time.Now().UnixMilli()
 	claims := make([]*keystore.Batch, len(all))
 	for i, kb := range all {
+		s.k.openEarly(kb)
 		claims[i] = &keystore.Batch{Records: kb.recordsToClaim(), Slot: kb.NewSlot, At: now, Window: s.k.WindowOf(kb.Rule)}
 		claims[i].NeedsAnswer = !s.k.Forward
 		claims[i].LeavesSummary = kb.LacksRead
 	}
 	err = s.server.Claim(ctx, claims)
 	isDown := err != nil
-	if isDown {
-		s.downAt.Store(time.Now().UnixMilli())
-	}
 	if isDown && (!s.k.Forward || ctx.Err() != nil) {
 		for i, kb := range all {
 			kb.Claimed = claims[i].Unsure
@@ -58,7 +58,9 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 		kb.addStored(held)
 		if isDown {
 			unchecked += kb.dropUnstoredIDs(held)
+			s.NoteUnchecked(kb.TopicID)
 		}
+		kb.hasRepeats = slices.ContainsFunc(held, func(h keys.Held) bool { return h.Stored || h.At != 0 && h.Slot != kb.NewSlot })
 		kb.LookedUp = true
 		kb.LookedUpAt = now
 		kb.Table, kb.Claimed = keys.Shared(kb.Records, held, kb.NewSlot)
@@ -181,11 +183,7 @@ func (s *sharedStore) stats() Stats {
 	return Stats{Stored: server.Near, Whole: server.Whole, StoreErrors: server.Errors, StoreDown: server.Down, StoreLost: server.Lost}
 }
 
-func (s *sharedStore) watch(now time.Time) {
-	if s.server.Stats().Down {
-		s.downAt.Store(now.UnixMilli())
-	}
-}
+func (s *sharedStore) hasRepeats(kb *Batch) bool { return kb.hasRepeats }
 
 func (s *sharedStore) save(kb *Batch, c *keys.Claim, fromResponse bool) {
 	s.server.Settle(kb.Table, c, fromResponse, s.k.WindowOf(kb.Rule))
@@ -201,10 +199,12 @@ func (s *sharedStore) beforeNewRules(now int64) {
 
 func (s *sharedStore) completeSince(now int64) int64 { return cmp.Or(s.server.Stats().Since, now) }
 
-// checkedSince can't be earlier than the start of this process, or the server's last failure. The server does not
-// tell whether a rule was enforced before this process began. And while the server is down, other Oncegates may
-// store records without a check.
-func (s *sharedStore) checkedSince() int64 { return max(s.k.startedAt, s.downAt.Load()) }
+func (s *sharedStore) checkedSince(ctx context.Context, kb *Batch) int64 {
+	identity := xxhash.Sum64String(fmt.Sprintf("%s%s %s", kb.Rule.Name().Kind, kb.Rule.Name().Rest, kb.Rule.Deliveries))
+	return s.server.CheckedSince(ctx, keystore.Enforced{Topic: kb.TopicID, Identity: identity, Window: s.k.WindowOf(kb.Rule)})
+}
+
+func (s *sharedStore) NoteUnchecked(topicID [16]byte) { s.server.NoteUnchecked(topicID) }
 
 // Withdraw has nothing to do. Keys.GiveUp removes the batch from the writers of the slots that it has claimed.
 func (s *sharedStore) Withdraw(*Batch) {}

@@ -123,17 +123,7 @@ func (k *Keys) realWindow(i int, now int64) time.Duration {
 	return min(time.Duration(max(0, now-since))*time.Millisecond, k.WindowOf(rule))
 }
 
-// mayLackIDs reports whether ids may be unknown that were stored within a rule's window.
-func (k *Keys) mayLackIDs(rule *Rule) bool {
-	window := k.WindowOf(rule)
-	if time.Since(time.UnixMilli(k.store.checkedSince())) < window {
-		return true
-	}
-	all := k.Rules().all
-	for i := range all {
-		if &all[i] == rule {
-			return k.realWindow(i, time.Now().UnixMilli()) < window
-		}
-	}
-	return true // the rule was removed
+// mayLackIDs reports whether ids may be unknown that were stored within the window of a batch's rule.
+func (k *Keys) mayLackIDs(kb *Batch) bool {
+	return time.Since(time.UnixMilli(kb.checkedSince)) < k.WindowOf(kb.Rule)
 }

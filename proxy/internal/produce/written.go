@@ -33,6 +33,9 @@ func (s owner) Done(part *writer.Part) {
 		s.countFiltered(part)
 	}
 	if part.Outcome == core.Stored {
+		if b.Rule != nil {
+			s.keying.NoteWritten(part)
+		}
 		s.noteWritten(part)
 	} else {
 		s.noteNotWritten(part)

@@ -37,13 +37,13 @@ func TestReplayFromBeforeTheWindowEndsWithItsLastValue(t *testing.T) {
 			r := newTopicRig(t, c.policy, store)
 			Expect(t, "directly", r.Direct(t).Produce(rows("k=1#a"))[0].Code, 0)
 			Expect(t, "the second value", r.Dial(t).Produce(rows("k=2#b"))[0].Code, 0)
-			for range 2 { // the second replay has only known ids
-				program := r.Dial(t)
-				for _, batch := range c.replay {
-					Expect(t, "the replay", program.Produce(rows(batch))[0].Code, 0)
-				}
-				Expect(t, fmt.Sprint("values after ", c), r.Values(t), c.values)
+			program := r.Dial(t)
+			for _, batch := range c.replay {
+				Expect(t, "the replay", program.Produce(rows(batch))[0].Code, 0)
 			}
+			Expect(t, fmt.Sprint("values after ", c), r.Values(t), c.values)
+			write(t, r, c.replay...)
+			Expect(t, "the last value after a second replay", lastValues(r, t)["k"], c.values[len(c.values)-1:])
 			if c.policy == "compact" {
 				r.SaidOnce(t, "a repeat on a compacted topic is stored again", "a whole window")
 			}

@@ -121,6 +121,7 @@ var noticeKinds = []noticeKind{
 	{counts.Exceptions[counts.Unreadable].What, NotProtected, "", retriesAreCovered},
 
 	{counts.Exceptions[counts.NewerValue].What, Info, "", isQuiet},
+	{counts.Exceptions[counts.Overtaken].What, Info, "", isQuiet},
 	{counts.Exceptions[counts.UnknownOffset].What, Info, "", isQuiet},
 	{"a client is slow", Info, "", isQuiet},
 	{"a client sends faster", Info, "", isQuiet},

@@ -34,6 +34,7 @@ type job struct {
 	slots      []keys.Slot // those that it has reserved
 	hasNewSlot bool        // nothing is claimed for the last of them yet
 
+	hasReplays  bool        // markReplays was called
 	isProposed  bool        // propose was called for the next turn
 	hasVerdict  bool        // and has found one
 	isVerified  bool        // the broker has confirmed the topic, and the right to write
@@ -103,9 +104,12 @@ func (j *job) begin() (needsTurns bool, err error) {
 	kb := keyed.Join(all)
 	switch {
 	case !kb.NeedsSlot():
-		j.markReplays(kb)
-		for _, part := range j.w.Parts { // they are written like parts without a rule
+		for n, part := range j.w.Parts { // they are written like parts without a rule
+			j.markReplays(all[n])
 			part.Outcome = core.Unstamped
+		}
+		for _, one := range all {
+			one.AwaitOpenings()
 		}
 		return false, nil
 	case j.isUnheard() && j.w.LacksReplicas: // each attempt would cost a producer id

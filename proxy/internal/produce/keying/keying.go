@@ -117,6 +117,9 @@ func (s *Step) ChooseRules(p *step.Request) error {
 			return err
 		case chosen.rule == nil:
 			s.rules.noteRule(part, b, nil)
+			if s.cfg.Keys.RulesChanged() || s.rules.topicRule(part.Topic, part.TopicID) != nil { // another Oncegate may enforce one
+				s.report.noteUnchecked(part.Topic, part.TopicID)
+			}
 		case part.Batch.Transactional(): // a record of a transaction that is aborted was never stored
 			s.report.skipRule(part, clientInTransaction)
 		default:

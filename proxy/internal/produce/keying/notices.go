@@ -122,12 +122,14 @@ func (rep *reporter) noticeRule(topic string, why notices.Notice) {
 // skipRule counts the records of a batch that is stored without a check of its ids, and gives the notice that says why.
 func (rep *reporter) skipRule(part *wire.ProducePartition, why notices.Notice) {
 	rep.cfg.Stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
+	rep.noteUnchecked(part.Topic, part.TopicID)
 	rep.noticeRule(rep.topicOf(part), why)
 }
 
 // countUnchecked counts records with acks=0 that are written although their ids can't be checked now.
 func (rep *reporter) countUnchecked(topic string, count int) {
 	rep.cfg.Stats.KeysUnchecked.Add(uint64(max(0, count)))
+	rep.noteUnchecked([]byte(topic), [16]byte{})
 	rep.noticeRule(topic, acks0Unchecked)
 }
 

@@ -9,6 +9,8 @@ import (
 	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
 // A record without an id is stored each time that it is sent. Suppose that a later record with the same record key
@@ -19,6 +21,7 @@ import (
 // again: the repeats after it are then part of the same retry. A value that is older than this process may have been
 // sent before, so it counts, too.
 func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading, compacted bool) {
+	compacted = compacted || kb.Rule.Precaution == keyed.PrecautionOn
 	found := got.Keyed
 	found.Lacking = slices.Clone(found.Lacking)
 	var r identity.Record
@@ -40,9 +43,37 @@ func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading, compacted boo
 	kb.ReadRecordKeys(s.cfg.Keys, &found, got.Batch)
 }
 
+// prepareReplays must come before markReplays, for jobs whose ids are looked up.
+func (s *Step) prepareReplays(jobs ...*job) error {
+	var all []*keyed.Batch
+	for _, j := range jobs {
+		if j.kb.Rule != withoutIDs {
+			all = append(all, j.kb)
+		}
+	}
+	return s.cfg.Keys.PrepareReplays(s.client.Ctx, all)
+}
+
+// NoteWritten is called for each stored part under a rule.
+func (s *Step) NoteWritten(part *writer.Part) {
+	if part.Origin != core.Filtered {
+		s.cfg.Keys.NoteStoredWithoutSlot(idsOf(part), part.WrittenAt)
+	}
+}
+
+// noteUnchecked records that a batch is written without a check of its ids.
+func (rep *reporter) noteUnchecked(topic []byte, topicID [16]byte) {
+	if id := rep.client.Topics.ID(topic, topicID); id != [16]byte{} {
+		rep.cfg.Keys.KeyStore().NoteUnchecked(id)
+	}
+}
+
 // markReplays finds the repeats in a batch that must be stored again, and tells the user why.
 func (s *Step) markReplays(kb *keyed.Batch) {
 	for _, cause := range slices.Compact(kb.MarkReplays(s.cfg.Keys)) {
+		if kb.Rule.Precaution == keyed.PrecautionOn && cause != replay.AfterTombstone { // the user has asked for it
+			continue
+		}
 		n := storedAgainNotices[cause]
 		n.Topic = kb.Topic
 		s.client.Notice(n)
@@ -56,16 +87,21 @@ var storedAgainNotices = map[replay.Cause]notices.Notice{
 	},
 	replay.AfterNewValue: {
 		What:   "a repeat on a compacted topic is stored again, so that its record key keeps the newest value",
-		Remedy: "this ends when Oncegate has enforced the rule for a whole window; with ids in STATE_DIR, a restart does not interrupt that",
+		Remedy: "this precaution ends when the rule has been enforced for a whole window; if your programs never replay their messages, add precaution=off to the rule",
 	},
-	replay.AfterUnresolved: {
-		What:   "a retry is stored again, together with the later values of its record key, since the topic does not show whether its first attempt is stored",
-		Remedy: "give the user that the brokers see READ on the topic; on a compacted topic, make min.compaction.lag.ms longer than producers go on retrying",
+	replay.AfterOldValue: {
+		What:   "a repeat is stored again, since an older value of its record key was stored again after it",
+		Remedy: "nothing, since this keeps the last value right; an earlier notice of one of your Oncegates says why the older value was stored again",
 	},
 	replay.NoRoom: {
-		What:   "a repeat is stored again to be safe, since there are too many tombstones or new values to remember",
-		Remedy: "put the id into a header that all messages have, tombstones too; keep the ids in STATE_DIR or IDEMPOTENCY_STORE",
+		What:   "a repeat is stored again to be safe, since there are too many new values to remember",
+		Remedy: "keep the ids in STATE_DIR or IDEMPOTENCY_STORE, so that the precaution ends after one window",
 	},
+}
+
+var storedAgainUnresolved = notices.Notice{
+	What:   "a retry is stored again, together with the later values of its record key, since the topic does not show whether its first attempt is stored",
+	Remedy: "give the user that the brokers see READ on the topic; on a compacted topic, make min.compaction.lag.ms longer than producers go on retrying",
 }
 
 // markSet remembers the newest records without an id by their marks (keys.Record.Mark). The zero value is empty.

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/oncegate/oncegate/internal/counts"
 	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/produceerr"
 	"github.com/oncegate/oncegate/internal/records"
@@ -92,6 +93,9 @@ func (j *job) succeed() {
 		isWritten[i] = true
 	}
 	j.report.countAcknowledged(kb)
+	if n := kb.Overtaken(); n > 0 {
+		j.client.CountException(counts.Overtaken, []byte(kb.Topic), kb.TopicID, int32(n))
+	}
 	j.report.countSkipped(kb, isWritten)
 	writtenAt := int64(step.UnknownOffset)
 	if j.written != nil {

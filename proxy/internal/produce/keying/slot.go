@@ -9,7 +9,6 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/kafkalog"
 	"github.com/oncegate/oncegate/internal/produceerr"
-	"github.com/oncegate/oncegate/internal/replay"
 	"github.com/oncegate/oncegate/internal/resolver"
 	"github.com/oncegate/oncegate/internal/wire"
 	"github.com/oncegate/oncegate/proxy/internal/keyed"
@@ -101,18 +100,27 @@ func (j *job) noteStored(offset int64) {
 	k, kb, v := j.cfg.Keys, j.kb, &j.kb.Verdict
 	slot := v.Claim.Slot
 	j.w.PassSlot(slot.Partition, stampOf(slot), int32(len(v.Write)))
-	k.NoteLogEnd(topics.Partition{Topic: kb.Producer.Topic, Index: slot.Partition}, offset)
+	k.NoteLogEnd(topics.Partition{Topic: kb.Producer.Topic, Index: slot.Partition}, endOf(offset, len(v.Write)))
 	if j.isLastTurn() {
 		if j.hasRivalsOrder {
 			offset = step.UnknownOffset
 		}
 		j.written = &filledSlot{slot, offset}
 	}
+	kb.NoteWritten(offset)
 	if v.Sure {
 		k.NoteIDsStored(kb, offset)
 	} else {
 		k.NoteSlotMarks(kb, marksOf(kb.Written()), offset)
 	}
+}
+
+// endOf returns the offset after some records, or a negative one if theirs is not known.
+func endOf(offset int64, count int) int64 {
+	if offset < 0 {
+		return offset
+	}
+	return offset + int64(count)
 }
 
 // maxRefusedIDs is how many producer ids a job may leave before its client gets an error.
@@ -266,7 +274,7 @@ func (j *job) noteSlot(res *resolve.Result) error {
 	default:
 		k.NoteCompactedSlot(kb, got.Records, int(h.LastOffsetDelta)+1)
 		if isAnyMissing := k.NoteUnresolved(kb, kb.Raw); isAnyMissing {
-			j.report.noticeRule(kb.Topic, storedAgainNotices[replay.AfterUnresolved])
+			j.report.noticeRule(kb.Topic, storedAgainUnresolved)
 		}
 	}
 	return nil

@@ -30,11 +30,12 @@ func (s *Step) prepare(jobs []*job) {
 		}
 		rest = rest[n:]
 	}
+	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !j.kb.LookedUp })
+	if s.prepareReplays(jobs...) != nil {
+		return
+	}
 	var broker *ask.Broker
 	for _, j := range jobs {
-		if !j.kb.LookedUp {
-			continue
-		}
 		j.propose()
 		if !j.mustVerify() {
 			continue
@@ -67,7 +68,10 @@ func (j *job) takeTurns() error {
 // propose begins a turn, and gets its verdict if no id of the batch is stored. Its ids must be looked up.
 func (j *job) propose() {
 	kb := j.kb
-	j.markReplays(kb)
+	if !j.hasReplays {
+		j.hasReplays = true
+		j.markReplays(kb)
+	}
 	j.store.BeginTurn(kb)
 	if kb.ReusesProducerID && len(kb.Parts) > 1 {
 		kb.JoinedBytes = kb.Raw
@@ -83,6 +87,11 @@ func (j *job) decide() error {
 	kb := j.kb
 	if !kb.LookedUp {
 		if err := j.lookUp(j); err != nil {
+			return err
+		}
+	}
+	if !j.hasReplays {
+		if err := j.prepareReplays(j); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,154 @@
+package keystore
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// For each topic, the store keeps the time since which all its ids were checked. The first Oncegate that enforces the rule sets
+// it, and one that writes unchecked deletes it. So the start of an Oncegate changes nothing. Each reads it once a second.
+//
+// Its name is "oncegate:checked:TOPIC", and its value is text: "SINCE IDENTITY WINDOW", with times in milliseconds. Earlier
+// releases ignore it. Another layout gets another name.
+
+// Enforced is a topic, and the rule that is enforced for it.
+type Enforced struct {
+	Topic    [16]byte
+	Identity uint64 // a digest; under another identity, the topic's ids are others
+	Window   time.Duration
+}
+
+func nameOfChecked(topic [16]byte) string { return fmt.Sprintf("%schecked:%x", prefix, topic) }
+
+// renewChecked returns the time, which begins anew under another identity. A shorter window has forgotten the older ids. Its
+// arguments are the current time, the identity, the window, and how long the entry is kept.
+const renewChecked = `local since, identity, window = string.match(redis.call('GET', KEYS[1]) or '', '^(%d+) (%S+) (%d+)$')
+if identity ~= ARGV[2] then since = ARGV[1]
+elseif tonumber(window) < tonumber(ARGV[3]) then
+since = string.format('%.0f', math.max(tonumber(since), tonumber(ARGV[1]) - tonumber(window)))
+end
+redis.call('SET', KEYS[1], since .. ' ' .. ARGV[2] .. ' ' .. ARGV[3], 'PX', ARGV[4])
+return since`
+
+const (
+	checkedTTL  = 90 * 24 * time.Hour // beyond the window; then the topic is probably gone
+	checkedIdle = 10 * time.Minute    // after so long without a batch, a topic's time is no longer read
+)
+
+// checkedTopics is what this process knows of these times.
+type checkedTopics struct {
+	mu        sync.Mutex
+	known     map[Enforced]*checkedTopic
+	unchecked map[[16]byte]bool // the topics whose entries are still to be deleted
+}
+
+type checkedTopic struct {
+	since int64
+	used  time.Time
+}
+
+// CheckedSince returns the time since which the store has all ids of a topic, in milliseconds. It is the current time if that
+// is not known. The first call for a topic waits for the store.
+func (s *backend) CheckedSince(ctx context.Context, e Enforced) int64 {
+	c := &s.checked
+	c.mu.Lock()
+	isKnown := c.known[e] != nil
+	c.mu.Unlock()
+	if !isKnown && s.down.Load() == nil {
+		_ = s.readChecked(ctx, []Enforced{e})
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t, now := c.known[e], time.Now()
+	if t == nil || c.unchecked[e.Topic] || s.lost.Load() {
+		return now.UnixMilli()
+	}
+	t.used = now
+	return t.since
+}
+
+// NoteUnchecked records that records are written to a topic without a check of their ids.
+func (s *backend) NoteUnchecked(topic [16]byte) {
+	c := &s.checked
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unchecked == nil {
+		c.unchecked = make(map[[16]byte]bool)
+	}
+	c.unchecked[topic] = true
+}
+
+// syncChecked deletes the entries of the topics that have got unchecked records, and reads those that are in use.
+func (s *backend) syncChecked(ctx context.Context) error {
+	c := &s.checked
+	c.mu.Lock()
+	maps.DeleteFunc(c.known, func(_ Enforced, t *checkedTopic) bool { return time.Since(t.used) > checkedIdle })
+	inUse := slices.SortedFunc(maps.Keys(c.known), func(a, b Enforced) int { return bytes.Compare(a.Topic[:], b.Topic[:]) })
+	unchecked := slices.SortedFunc(maps.Keys(c.unchecked), func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	for e, t := range c.known {
+		if c.unchecked[e.Topic] {
+			t.since = time.Now().UnixMilli()
+		}
+	}
+	clear(c.unchecked)
+	c.mu.Unlock()
+	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
+		for _, topic := range unchecked {
+			pipe.Del(ctx, nameOfChecked(topic))
+		}
+	})
+	if err != nil {
+		for _, topic := range unchecked {
+			s.NoteUnchecked(topic)
+		}
+		return err
+	}
+	return s.readChecked(ctx, inUse)
+}
+
+// readChecked reads the times of some topics, and sets those that are missing.
+func (s *backend) readChecked(ctx context.Context, all []Enforced) error {
+	if len(all) == 0 {
+		return nil
+	}
+	now, responses := time.Now(), make([]*redis.Cmd, len(all))
+	whole := redis.NewStringCmd(ctx, "get", sinceName)
+	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
+		pipe.Process(ctx, whole)
+		for i, e := range all {
+			window := s.window(e.Window)
+			responses[i] = pipe.Eval(ctx, renewChecked, []string{nameOfChecked(e.Topic)}, now.UnixMilli(), e.Identity, milliseconds(window), milliseconds(window+checkedTTL))
+		}
+	})
+	if err != nil {
+		return err
+	}
+	timeIn := func(text string) int64 {
+		if at, err := strconv.ParseInt(text, 10, 64); err == nil {
+			return at
+		}
+		return now.UnixMilli()
+	}
+	c := &s.checked
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.known == nil {
+		c.known = make(map[Enforced]*checkedTopic)
+	}
+	for i, e := range all {
+		if c.known[e] == nil {
+			c.known[e] = &checkedTopic{used: now}
+		}
+		text, _ := responses[i].Text()
+		c.known[e].since = max(c.known[e].since, timeIn(text), timeIn(whole.Val()))
+	}
+	return nil
+}

@@ -1,0 +1,164 @@
+package replay
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Mark says where the old records of one record key lie in a partition. The zero Mark stands for none.
+//
+// An old record opens the mark before it is written, and closes it once its offset is known. The opening must be with the
+// ids before the client gets its success. The closing may come later or never: an open mark only causes duplicates.
+type Mark struct {
+	End  int64  // the old records whose offsets are known lie before it
+	Last ID     // the id of the last of them, if it has one
+	Open uint64 // the token of the batch that has opened it last; 0 once that batch has closed it
+	By   Stamp  // the stamp of the record that has opened it last
+
+	// Only the process that has closed it knows these.
+	closed uint64 // its token
+	slot   uint64 // the slot in which Last was pending, or 0
+}
+
+// Change opens or closes a mark.
+type Change struct {
+	RecordKey uint64
+	Token     uint64
+	By        Stamp // for an opening
+	Closes    bool
+	End       int64 // for a closing
+	Last      ID
+
+	slot uint64
+}
+
+// With returns a mark after a change. The closings of different processes may come in any order.
+func (m Mark) With(c Change) Mark {
+	if !c.Closes {
+		if m.Open = c.Token; !c.By.isBefore(m.By) { // a retry does not turn it back
+			m.By = c.By
+		}
+		return m
+	}
+	if m.Open == c.Token {
+		m.Open, m.closed = 0, c.Token
+	}
+	if c.End >= m.End {
+		m.End, m.Last, m.slot = c.End, c.Last, c.slot
+	}
+	return m
+}
+
+// Merge returns a shared store's mark, with the closings that may still be on their way there. own has only the changes of
+// this process.
+func Merge(shared, own Mark) Mark {
+	if shared == (Mark{}) {
+		return own
+	}
+	if shared.Open == own.closed {
+		shared.Open = 0
+	}
+	if own.End >= shared.End {
+		shared.End, shared.Last, shared.slot = own.End, own.Last, own.slot
+	}
+	return shared
+}
+
+// isRetriedTombstone reports whether a record without an id is known. Only an idempotent producer's retry can be.
+func (r *Record) isRetriedTombstone() bool { return r.Deletes && r.State != New }
+
+// followsOld reports whether record i is a repeat, and an old record is stored after it.
+func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool) {
+	r, at := &f.batch.Records[i], f.stampOf(i)
+	if r.Deletes || !inBatch.isKnown(i) || inBatch.isDeletedLater(i) {
+		return 0, false
+	}
+	m := &r.Mark
+	isRetry := at.isBefore(m.By) || m.By.isBefore(at) && r.Slot != 0 && r.Slot == m.slot
+	index, isInBatch := f.old[r.RecordKey]
+	old := &f.batch.Records[index]
+	switch {
+	case !isInBatch && m.Last == ID{}:
+		return AfterTombstone, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End && m.End > 0)
+	case !isInBatch: // a pending id would go into its old slot, even if a copy without an id is the last old record
+		return AfterOldValue, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End && (r.ID != m.Last || r.State == Pending))
+	case old.isRetriedTombstone():
+		isAfter := r.Slot != 0 && r.Slot == old.Slot || old.State == Stored && old.From != NoOffset && r.From > old.From
+		return AfterTombstone, r.State != New && !isRetry && !isAfter
+	}
+	cause := AfterOldValue
+	if old.Deletes {
+		cause = AfterTombstone
+	}
+	return cause, r.ID != old.ID && (r.State != New || inBatch.firstOf(r.ID) < index)
+}
+
+// noteRecord records what record i does to its mark. isOld says that it is a value which is stored again.
+func (f *Findings) noteRecord(i int, isOld bool) {
+	r := &f.batch.Records[i]
+	switch {
+	case r.Deletes || isOld:
+		put(&f.old, r.RecordKey, i)
+	case r.State == New && r.Mark.Open != 0: // the batch that has opened it has failed, or was killed
+		if _, isEnded := f.ending[r.RecordKey]; !isEnded {
+			put(&f.ending, r.RecordKey, i)
+		}
+	}
+}
+
+func put(m *map[uint64]int, recordKey uint64, i int) {
+	if *m == nil {
+		*m = make(map[uint64]int)
+	}
+	(*m)[recordKey] = i
+}
+
+// EarlyOpenings returns the openings for a batch's tombstones. They don't depend on its ids, so they can be sent while these
+// are looked up. The caller must put their token into the Batch for FindRepeats.
+func (m *Memory) EarlyOpenings(b Batch) []Change {
+	m.count++
+	f := Findings{batch: b, token: m.count}
+	for i, r := range b.Records {
+		if r.Deletes && r.RecordKey != 0 {
+			put(&f.old, r.RecordKey, i)
+		}
+	}
+	return f.Openings()
+}
+
+// Openings returns the changes that must be made when the batch is written, except the early ones.
+func (f *Findings) Openings() (all []Change) {
+	for recordKey, i := range f.old {
+		if f.batch.Token == 0 || !f.batch.Records[i].Deletes {
+			all = append(all, Change{RecordKey: recordKey, Token: f.token, By: f.stampOf(i)})
+		}
+	}
+	return sorted(all)
+}
+
+// HasClosings reports whether the batch has new values that close open marks.
+func (f *Findings) HasClosings() bool { return f.ending != nil }
+
+func (f *Findings) closings(w Written) (all []Change) {
+	for recordKey, i := range f.old {
+		r := &f.batch.Records[i]
+		c := Change{RecordKey: recordKey, Token: f.token, Closes: true, End: w.endOf(i), Last: r.ID, slot: r.Slot}
+		if r.Deletes {
+			c.Last = ID{}
+		}
+		if c.End > 0 {
+			all = append(all, c)
+		}
+	}
+	for recordKey, i := range f.ending {
+		if _, isOld := f.old[recordKey]; !isOld && w.OffsetOf(i) != NoOffset {
+			all = append(all, Change{RecordKey: recordKey, Token: f.batch.Records[i].Mark.Open, Closes: true, End: w.OffsetOf(i)})
+		}
+	}
+	return sorted(all)
+}
+
+func sorted(all []Change) []Change {
+	slices.SortFunc(all, func(a, b Change) int { return cmp.Compare(a.RecordKey, b.RecordKey) })
+	return all
+}

@@ -1,0 +1,69 @@
+package replay
+
+import "testing"
+
+// An idempotent producer has sent a value, a tombstone and another value. Their retry comes to a process that knows only the
+// mark, and must store nothing again.
+func TestRetryBySequenceIsNoReplay(t *testing.T) {
+	by := Stamp{ProducerID: 7, Sequence: 10}
+	tombstoneBy := Stamp{ProducerID: 7, Sequence: 11}
+	for name, c := range map[string]struct {
+		state State
+		mark  Mark
+	}{
+		"stored":                    {Stored, Mark{End: 2, By: tombstoneBy}},
+		"stored, with an open mark": {Stored, Mark{Open: 1, By: tombstoneBy}},
+		"pending":                   {Pending, Mark{Open: 1, By: tombstoneBy}},
+	} {
+		for _, size := range []int{1, 3} {
+			m, mark := NewMemory(10, 100), c.mark
+			for first := 0; first < 3; first += size {
+				b := Batch{By: by}
+				b.By.Sequence += int32(first)
+				for i := first; i < first+size; i++ {
+					r := Record{RecordKey: 1, ID: ID{uint64(i + 1)}, Deletes: i == 1, State: c.state, From: int64(i), Mark: mark}
+					if c.state == Pending {
+						r.From, r.Slot = 0, 5
+					}
+					b.Records = append(b.Records, r)
+				}
+				f := m.FindRepeats(b)
+				if f.Again != nil {
+					t.Errorf("%s, batches of %d: stored again: %+v", name, size, f.Again)
+				}
+				for _, change := range append(f.Openings(), m.Stored(f, Written{0, func(i int) int64 { return int64(first + i) }})...) {
+					mark = mark.With(change)
+				}
+			}
+			if mark.Open != 0 || mark.End != 2 {
+				t.Errorf("%s, batches of %d: the mark is %+v", name, size, mark)
+			}
+		}
+	}
+}
+
+// A tombstone's batch has failed, and nobody knows where it lies. The repeats of a later value are skipped.
+func TestNewValueClosesAnOpenMark(t *testing.T) {
+	w := newWorld(100)
+	before, after := message{1, 1}, message{1, 2}
+	w.send(noSender, 1, before)
+	w.marks[1] = Mark{Open: 1, By: Stamp{ProducerID: -1}}
+	if written := w.send(noSender, 1, after, after); written != 1 {
+		t.Errorf("the later value is written %d times", written)
+	}
+	if written := w.send(noSender, 1, before); written != 1 {
+		t.Errorf("the earlier value is written %d times", written)
+	}
+}
+
+// An idempotent producer's repeat is to be stored again, but its batch fails. Its retry must not be skipped.
+func TestRetryOfARepeatIsStoredAgain(t *testing.T) {
+	m, mark := NewMemory(10, 100), Mark{End: 2, By: Stamp{ProducerID: 7}}
+	for attempt := range 2 {
+		f := m.FindRepeats(Batch{By: Stamp{ProducerID: 7, Sequence: 1}, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Stored, Mark: mark}}})
+		if len(f.Again) != 1 {
+			t.Fatalf("attempt %d is skipped", attempt)
+		}
+		mark = mark.With(f.Openings()[0])
+	}
+}

@@ -1,0 +1,163 @@
+package keys_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/internal/keyed"
+	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/test/redis"
+)
+
+// These tests are about the last value of a record key, if its messages pass several Oncegates, or a restart.
+
+// write sends some batches over a new connection; see rows.
+func write(t *testing.T, r *Rig, batches ...string) {
+	t.Helper()
+	c := r.Dial(t)
+	for _, words := range batches {
+		Expect(t, words, c.Produce(rows(words))[0].Code, 0)
+	}
+}
+
+func beside(t *testing.T, r *Rig, change ...func(*proxy.Config)) *Rig {
+	return NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), change...)
+}
+
+func withPrecaution(value string) func(*proxy.Config) {
+	return func(c *proxy.Config) { c.Keys.Rules[0].Precaution = value }
+}
+
+// One Oncegate stores an old record, and the repeat that follows it reaches another.
+func TestOldRecordCountsForAllOncegates(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	for name, c := range map[string]struct {
+		policy string
+		first  []string
+	}{
+		"a repeat that is stored again": {"compact", []string{"k=1#a", "k=2#b", "k=1#a"}},
+		"a tombstone":                   {"delete", []string{"k", "k=2#b", "k"}},
+		"a tombstone beside an id":      {"delete", []string{"k k=2#b", "j=3#c k"}},
+	} {
+		one := newTopicRig(t, c.policy, Sharing(t, server))
+		other := beside(t, one, Sharing(t, server))
+		write(t, one, c.first...)
+		before := one.Direct(t).End(0)
+		write(t, other, "k=2#b", "k=2#b")
+		Expect(t, name+": the last value", lastValues(one, t)["k"], "2")
+		Expect(t, name+": further copies", one.Direct(t).End(0)-before, 1)
+	}
+}
+
+// The tombstone is stored or in doubt when Oncegate ends. The next process must store the value after it again.
+func TestOldRecordOutlivesARestart(t *testing.T) {
+	t.Parallel()
+	for _, code := range []int16{0, InDoubt} {
+		dir := t.TempDir()
+		inDir := func(c *proxy.Config) { c.Keys.Journal.Dir, c.Keys.Journal.Log = dir, zap.NewNop() }
+		r, l := NewLyingRig(t, WithCode(InDoubt), ByHeader, inDir)
+		write(t, r, "k", "k=2#b", "j=3#c")
+		if code != 0 {
+			l.Once()
+		}
+		Expect(t, "the tombstone", r.Dial(t).Produce(rows("k"))[0].Code, code)
+		Expect(t, "shutdown", r.Shutdown(t.Context()), nil)
+		r = beside(t, r, ByHeader, inDir)
+		write(t, r, "k=2#b j=3#c", "k=2#b")
+		Expect(t, "values", r.Values(t), "232")
+	}
+}
+
+// checkedLongAgo returns an Oncegate whose compacted topic has had its rule for longer than the window.
+func checkedLongAgo(t *testing.T, server *redis.Server) *Rig {
+	first := newTopicRig(t, "compact", Sharing(t, server))
+	write(t, first, "other=0#0")
+	Expect(t, "shutdown", first.Shutdown(t.Context()), nil)
+	const age = `redis.call('SET', KEYS[1], (string.gsub(redis.call('GET', KEYS[1]), '^%d+', '1'))) return 'OK'`
+	server.Do(t, "eval", age, 1, fmt.Sprintf("oncegate:checked:%x", first.Broker.TopicInfo(Topic).TopicID))
+	server.Do(t, "set", "oncegate:since", 1)
+	return first
+}
+
+// takesPrecaution reports whether a producer's repeat of its own older value is stored.
+func takesPrecaution(t *testing.T, r *Rig) bool {
+	t.Helper()
+	key := fmt.Sprint(time.Now().UnixNano())
+	older, newer := fmt.Sprintf("%s=1#a%[1]s", key), fmt.Sprintf("%s=2#b%[1]s", key)
+	write(t, r, older, newer, older)
+	return lastValues(r, t)[key] == "1"
+}
+
+func TestPrecautionHoldsOnlyWhileIDsAreMissing(t *testing.T) {
+	t.Parallel()
+	rule := func(change func(*keyed.Rule)) func(*proxy.Config) {
+		return func(c *proxy.Config) { change(&c.Keys.Rules[0]) }
+	}
+	forwarding := func(c *proxy.Config) { c.Keys.Forward = true }
+	outage := func(t *testing.T, r *Rig, server *redis.Server, meanwhile ...string) {
+		server.Do(t, "acl", "setuser", "default", "-set")
+		Eventually(t, "the store is down", func() bool { return r.Keys.Stats().StoreDown })
+		write(t, r, meanwhile...)
+		server.Do(t, "acl", "setuser", "default", "+set")
+		Eventually(t, "the store is back", func() bool { return !r.Keys.Stats().StoreDown })
+	}
+	for name, c := range map[string]struct {
+		want  bool
+		event func(*testing.T, *Rig, *redis.Server)
+	}{
+		"a start":                   {false, func(t *testing.T, r *Rig, s *redis.Server) { write(t, beside(t, r, Sharing(t, s)), "k=1#1") }},
+		"an outage without a write": {false, func(t *testing.T, r *Rig, s *redis.Server) { outage(t, r, s) }},
+		"an unchecked write":        {true, func(t *testing.T, r *Rig, s *redis.Server) { outage(t, r, s, "k=1#1") }},
+		"lost data":                 {true, func(t *testing.T, _ *Rig, s *redis.Server) { s.Do(t, "flushall") }},
+		"an Oncegate that observes": {true, func(t *testing.T, r *Rig, s *redis.Server) {
+			write(t, beside(t, r, Sharing(t, s), rule(func(r *keyed.Rule) { r.Observe = true })), "k=1#1")
+		}},
+		"another identity": {true, func(t *testing.T, r *Rig, s *redis.Server) {
+			write(t, beside(t, r, Sharing(t, s), rule(func(r *keyed.Rule) { r.By, r.Parts = records.ByParts, "timestamp+header:id" })), "k=1#1")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := redis.Start(t)
+			first := checkedLongAgo(t, server)
+			writer, watcher := beside(t, first, Sharing(t, server), forwarding), beside(t, first, Sharing(t, server))
+			Expect(t, "the precaution before", takesPrecaution(t, writer) || takesPrecaution(t, watcher), false)
+			c.event(t, writer, server)
+			Eventually(t, "the store answers", func() bool { return !watcher.Keys.Stats().StoreDown })
+			if c.want {
+				Eventually(t, "the other Oncegate takes the precaution", func() bool { return takesPrecaution(t, watcher) })
+			}
+			Expect(t, "the precaution of a new Oncegate", takesPrecaution(t, beside(t, first, Sharing(t, server))), c.want)
+		})
+	}
+}
+
+// A job's first value has failed, and its second is stored. Then the job runs again.
+func TestJobRunsAgain(t *testing.T) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		for _, c := range []struct {
+			policy, precaution, last string
+			counted                  uint64
+		}{
+			{"delete", keyed.PrecautionOn, "2", 0}, {"compact", keyed.PrecautionOn, "2", 0},
+			{"delete", "", "1", 0}, {"compact", keyed.PrecautionOff, "1", 1},
+		} {
+			for _, code := range []int16{19, InDoubt} {
+				r := newTopicRig(t, c.policy, func(cfg *proxy.Config) { store(cfg); withPrecaution(c.precaution)(cfg) })
+				refuseNext(r, code)
+				Expect(t, "the first value", r.Dial(t).Produce(rows("k=1#a"))[0].Code, code)
+				write(t, r, "k=2#b")
+				write(t, r, "k=1#a", "k=2#b")
+				Expect(t, fmt.Sprint("the last value of ", c), lastValues(r, t)["k"], c.last)
+				Expect(t, fmt.Sprint("counted for ", c), counts.Of(r.Stats()).Hit[counts.Overtaken].Load(), c.counted)
+			}
+		}
+	})
+}
