@@ -58,6 +58,17 @@ func (n markName) keyOf(by replay.Stamp) keys.Key {
 	return keys.Key{n.recordKey + uint64(by.ProducerID+1)*odd, 'B'<<56 | uint64(uint16(by.Epoch))<<32 | uint64(uint32(n.partition))}
 }
 
+// findRestoredMarks adds the topics that have marks in the journal to Keys.withOld.
+func (m *memoryStore) findRestoredMarks() {
+	for _, run := range m.k.enforced.Runs() {
+		m.k.enforced.Each(run, func(key keys.Key, at keys.Place) {
+			if key == (markName{key[0], at.Partition}).key() {
+				m.k.withOld.Store(run.Topic().ID, nil)
+			}
+		})
+	}
+}
+
 // readMarks has nothing to ask for.
 func (m *memoryStore) readMarks(context.Context, []*Batch) error { return nil }
 

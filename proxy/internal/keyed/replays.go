@@ -23,7 +23,7 @@ import (
 const minRecordKeys = 50_000
 
 // ReadRecordKeys sets kb.RecordKeys if the batch may have an old record, or a new value that matters to later repeats.
-// Otherwise PrepareReplays reads them, if the batch has repeats.
+// Otherwise PrepareReplays reads them, if a shared store finds repeats in it.
 func (kb *Batch) ReadRecordKeys(k *Keys, got *records.Keyed, decoded *records.Batch) {
 	_, hadOld := k.withOld.Load(kb.TopicID)
 	if !hadOld && slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return l.Tombstone }) {
@@ -65,7 +65,7 @@ func (kb *Batch) ensureRecordKeys(raw []byte) {
 // have repeats.
 func (k *Keys) PrepareReplays(ctx context.Context, all []*Batch) error {
 	for _, kb := range all {
-		if k.store.hasRepeats(kb) {
+		if kb.hasRepeats { // another Oncegate may have written old records
 			kb.ensureRecordKeys(kb.Raw)
 		}
 		if kb.Compacted && kb.Rule.Precaution == "" {

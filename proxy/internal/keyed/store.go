@@ -68,8 +68,6 @@ type KeyStore interface {
 	stats() Stats
 	// leaveUnused removes the batch from the writers of its UnusedSlots.
 	leaveUnused(kb *Batch)
-	// hasRepeats reports whether some ids of a batch are stored, or pending for another batch.
-	hasRepeats(kb *Batch) bool
 	// readMarks gets the marks that markOf needs.
 	readMarks(ctx context.Context, all []*Batch) error
 	// checkedSince returns the time since which no id of a batch's topic is missing, in milliseconds.

@@ -32,6 +32,7 @@ func (m *memoryStore) open() (err error) {
 			return err
 		}
 		k.Sweep(time.Now(), 0, 0) // the files also hold ids whose window is over
+		m.findRestoredMarks()
 	}
 	k.rebuilding.Store(k.Rebuild && (k.journal == nil || k.journal.Empty()))
 	return nil
@@ -132,13 +133,6 @@ func (m *memoryStore) stats() Stats {
 		stats.Errors = k.journal.Errors()
 	}
 	return stats
-}
-
-func (m *memoryStore) hasRepeats(kb *Batch) bool {
-	m.k.mu.Lock()
-	defer m.k.mu.Unlock()
-	m.registerTopic(kb.TopicID, kb)
-	return kb.Table.Knows(kb.Records) || kb.Table.Pending() > 0 && slices.ContainsFunc(kb.Records, kb.isPending)
 }
 
 func (m *memoryStore) checkedSince(_ context.Context, kb *Batch) int64 {

@@ -183,8 +183,6 @@ func (s *sharedStore) stats() Stats {
 	return Stats{Stored: server.Near, Whole: server.Whole, StoreErrors: server.Errors, StoreDown: server.Down, StoreLost: server.Lost}
 }
 
-func (s *sharedStore) hasRepeats(kb *Batch) bool { return kb.hasRepeats }
-
 func (s *sharedStore) save(kb *Batch, c *keys.Claim, fromResponse bool) {
 	s.server.Settle(kb.Table, c, fromResponse, s.k.WindowOf(kb.Rule))
 }
