@@ -24,7 +24,8 @@ const (
 // Watch remembers the records for which a client got no success. If a topic has several equal ones, it
 // remembers only the last. The zero value is ready for use. Times are in milliseconds.
 type Watch struct {
-	Resent Resent
+	Resent                Resent
+	ForResent, ForSamples Quota
 
 	busy atomic.Bool // records is not empty
 

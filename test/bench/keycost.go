@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/test/bench/load"
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/kafka"
@@ -51,6 +52,7 @@ var costRows = []costRow{
 	{name: "far-kafka", client: java, rate: 500, partitions: 6, kafkaAway: 20 * time.Millisecond, goals: map[string]float64{inMemory: 1.5, withState: 1.5, inStore: 1.5}},
 	{name: "java", client: java, partitions: 6, goals: map[string]float64{inMemory: 0.9, withState: 0.9, inStore: 0.6}},
 	{name: "librdkafka", client: librdkafka, partitions: 6, goals: map[string]float64{inMemory: 0.9, withState: 0.9, inStore: 0.6}},
+	{name: "one-slot", client: librdkafka, partitions: 1, kafkaAway: 70 * time.Millisecond, goals: map[string]float64{inMemory: 1.0 / dedup.MaxInFlight}},
 	{name: "large", goals: map[string]float64{inMemory: 2, withState: 2, inStore: 2}},
 }
 

@@ -29,6 +29,8 @@ func (r *costRow) title() string {
 	switch {
 	case r.client == "":
 		return fmt.Sprintf("batches of %d, null broker", manyKeys)
+	case r.rate == 0 && r.kafkaAway > 0:
+		text = r.client + ", full speed, one partition"
 	case r.rate == 0:
 		return r.client + ", full speed"
 	case r.storeAway > 0:

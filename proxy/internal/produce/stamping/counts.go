@@ -61,17 +61,18 @@ func (s *Step) watchAcknowledged(part *writer.Part) {
 	if s.noticeResent(part, digests) || mustCompare {
 		return
 	}
-	if s.sampler.Takes(len(part.Batch), s.cfg.Clock.Seconds()) && len(part.Batch) <= retries.MaxSampleBytes {
+	if s.sampler.Takes(len(part.Batch), s.cfg.Clock.Seconds()) && watch.ForSamples.Takes(s.cfg.Clock.Seconds()) {
 		watch.Sample(part.To.Topic, digests())
 	}
 }
 
 // noticeResent tells the user if a part repeats acknowledged messages after a failure. It reports whether it may.
 func (s *Step) noticeResent(part *writer.Part, digests func() []stamp.Record) (isSuspect bool) {
-	if !s.budget.Takes(len(part.Batch), s.cfg.Clock.Seconds()) {
+	watch, second := retries.Of(s.cfg.Receipts), s.cfg.Clock.Seconds()
+	if !s.budget.Takes(len(part.Batch), second) || !watch.ForResent.Takes(second) {
 		return false
 	}
-	n, isSuspect := retries.Of(s.cfg.Receipts).Resent.Acknowledge(part.Request.Stamps[part.Index].Place, digests(), time.Now().UnixMilli())
+	n, isSuspect := watch.Resent.Acknowledge(part.Request.Stamps[part.Index].Place, digests(), time.Now().UnixMilli())
 	if n > 0 {
 		s.client.CountException(counts.Resent, []byte(part.To.Name), part.To.TopicID, int32(n))
 	}

@@ -155,6 +155,7 @@ type Writer[T, R any] struct {
 	heldAt       int64
 	lingersUntil int64
 
+	isCrowded  bool // the client has had more parts unanswered than can be in flight
 	searching  bool
 	failing    bool // the client has got a retriable error, and no success since
 	refusedIDs int  // producer ids that the brokers have refused since the last success
@@ -166,7 +167,10 @@ type Writer[T, R any] struct {
 }
 
 // Add appends a part.
-func (w *Writer[T, R]) Add(p Part[T]) { w.parts.push(p) }
+func (w *Writer[T, R]) Add(p Part[T]) {
+	w.parts.push(p)
+	w.isCrowded = w.isCrowded || len(w.parts.all()) > MaxInFlight
+}
 
 // Parts returns the parts that have no answer yet, oldest first. The slice is valid until the next change.
 func (w *Writer[T, R]) Parts() []Part[T] { return w.parts.all() }

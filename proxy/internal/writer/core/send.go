@@ -70,9 +70,9 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 		return Plan[T]{Parts: parts[:joinedBefore(parts)], batch: next}
 	}
 	// A broker serves one request of a connection at a time. If the batches left together, all later parts
-	// would wait for a whole round trip.
+	// would wait for a whole round trip. But many clients send no more than five, and then have no later parts.
 	gap := w.roundTrip / MaxInFlight
-	isPaced := flying >= unpaced && gap >= millisecond && now < w.lastSentAt+gap
+	isPaced := w.isCrowded && flying >= unpaced && gap >= millisecond && now < w.lastSentAt+gap
 	n, isFull := w.joinable(parts)
 	if isPaced && !isFull {
 		return Plan[T]{NotBefore: w.lastSentAt + gap}
