@@ -1,30 +1,39 @@
-# The targets a contributor needs. CI is .ci/run, as root.
-# Longer runs have their own targets.
+# `make help` lists the targets. CI is .ci/run, as root.
 
 GO ?= go
 
 # krb5kdc and iptables are there. On Debian, only root's PATH has it.
 export PATH := $(PATH):/usr/sbin
 
-.PHONY: build test test-all more ci-stages tools more-tools lint lint-modules unit exhaustive suites clusters faults long defaults-short ui-test demo differential modelcheck simulate security stamp keys defaults compat moving chaos kills emulate soak clients fuzz floods vulncheck bench bench-compare chart image kube pods release
+# A folder has this name, too.
+.PHONY: test
+
+## Every day
 
 build: ## the binary, in bin/
 	$(GO) build -trimpath -ldflags "-X main.commit=$$(git rev-parse HEAD 2>/dev/null)" -o bin/oncegate ./cmd/oncegate
 
-test: tools unit ## Oncegate's own packages with the race detector, and the common cases on real Kafka
+help: ## this list
+	@awk -F ':.*## ' '/^## / { print "\n" substr($$0, 4) } /^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' Makefile
+
+test: tools unit ## Oncegate's own packages, and the common cases on real Kafka
+
+demo: ## loses acknowledgements on purpose, and shows what is stored
+	$(GO) run ./cmd/oncegate demo
+
+## What CI runs
 
 test-all: test more long ## all that CI runs, except the image; then the long cases
 
 # These only compute, and have no time limits. CI gives them the time in which the others wait.
 SPARE := chart lint exhaustive
 # The documentation's tests, in suites, need the chart's tools.
-MORE := compat clusters faults defaults-short suites
+MORE := race compat clusters faults defaults-short suites
 more: $(SPARE) $(MORE) ## what CI runs after `make test`, except the image
 
 ci-stages:
 	@echo $(MORE)
 
-.PHONY: ci-spare-stages image-compile
 ci-spare-stages:
 	@echo $(SPARE) image-compile
 
@@ -40,7 +49,7 @@ more-tools: tools ## the same for all other tests
 		chromium=chromium zsh=zsh fish=fish
 	@python3 -c 'import ensurepip' 2>/dev/null || test/install.sh ensurepip=python3-venv
 
-lint:
+lint: ## gofmt, go vet, staticcheck, and the linters of the other languages
 	@test -z "$$(gofmt -l .)" || { echo "these files need gofmt -w:"; gofmt -l .; exit 1; }
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
@@ -53,13 +62,12 @@ lint-modules: export GOFLAGS += -trimpath -tags=remove_all_sd
 lint-modules:
 	staticcheck=$$(GOFLAGS= $(GO) tool -n staticcheck) && for m in $(MODULES); do (cd $$m && $(GO) vet ./... && $$staticcheck ./...) || exit 1; done
 
-.PHONY: docs-test
 docs-test: more-tools ## the documentation: runs its commands and examples, and checks links, settings and log messages
 	$(GO) test ./test/docs -count=1 -v
 
 # A slow test names its target on its first line, such as tier.Long(t); see test/tier. In any other
 # target, it skips itself. `make test` and `make suites` run the tests without such a line.
-unit stalls: export TEST_TIER := test
+unit race stalls: export TEST_TIER := test
 exhaustive: export TEST_TIER := exhaustive
 suites: export TEST_TIER := suites
 clusters: export TEST_TIER := clusters
@@ -74,17 +82,14 @@ tests = '^($(subst $(space),|,$(sort $(shell $(call marked,$1,-h -B1) | sed -n '
 # $(call packages,CALLS) lists their packages.
 packages = $(sort $(patsubst %/,%,$(dir $(shell $(call marked,$1,-l)))))
 
-# The cores start no goroutines. So the race detector finds nothing there, but it makes the
-# model checks many times slower.
-CORES := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/firstwrite ./internal/pacing ./internal/produceerr ./internal/recent ./internal/replay ./internal/resolver ./proxy/internal/writer/core
-# Nor do these packages, whose tests decode large inputs. The tests of their users have the race detector.
-DECODERS := ./internal/wire ./internal/records ./internal/config ./internal/certs
+PRODUCT := . ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/...
+# These only compute. The race detector would find nothing there, and make their tests many times slower.
+WITHOUT_RACE := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/kafka/wire ./internal/kafka/records ./internal/config ./internal/config/certs
 # These are slow to test, and no record passes through them. They run in `make suites`.
 ACCESSORIES := ./cmd/oncegate/internal/inject ./cmd/oncegate/internal/demo ./cmd/oncegate/internal/ui
 # $(call others,PATTERNS,PACKAGES) lists the packages that match, except these.
 others = $(filter-out $2,$(patsubst github.com/oncegate/oncegate%,.%,$(shell $(GO) list -e -find $1)))
-# The slowest come first.
-UNITS = ./cmd/oncegate $(call others,./proxy/... . ./cmd/... ./dedup/... ./internal/... ./upstream/...,$(CORES) $(DECODERS) $(ACCESSORIES))
+UNITS = $(call others,$(PRODUCT),$(ACCESSORIES))
 SUITES = ./test/hostile ./test/differential ./test/security $(ACCESSORIES) \
 	$(call others,./packaging ./test/...,$(foreach p,e2e compat defaults simulate pods,./test/$p ./test/$p/%))
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
@@ -101,20 +106,19 @@ COMPILE = $(GO) list -export -f '{{""}}'
 SIDE_BY_SIDE = $(MAKE) --no-print-directory --keep-going --jobs
 NOT_RUN = if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
 
-unit suites clusters faults long: export NOT_RUN_FILE := $(CURDIR)/.not-run
-.PHONY: unit-race unit-plain suites-race suites-plain
+unit race suites clusters faults long: export NOT_RUN_FILE := $(CURDIR)/.not-run
 # Real Kafka comes last, and alone. Beside the compiler or other tests, its controller starves.
 unit:
 	@rm -f $(NOT_RUN_FILE)
-	@code=0; $(SIDE_BY_SIDE) unit-race unit-plain || code=1; \
-		$(RACE) -parallel 4 ./test/e2e || code=1; \
+	@code=0; $(TEST) -p 4 $(UNITS) || code=1; \
+		$(TEST) -parallel 4 ./test/e2e || code=1; \
 		$(NOT_RUN); exit $$code
 
-unit-race:
-	@$(RACE) -p 3 $(UNITS)
-
-unit-plain:
-	@$(TEST) -short $(CORES) $(DECODERS) ./test/simulate
+race: tools ## the tests of `make test`, with the race detector
+	@rm -f $(NOT_RUN_FILE)
+	@code=0; $(RACE) -p 3 $(filter-out $(WITHOUT_RACE),$(UNITS)) || code=1; \
+		$(RACE) -parallel 4 ./test/e2e || code=1; \
+		$(NOT_RUN); exit $$code
 
 exhaustive: ## the model checks of small worlds, and other tests that compute for long
 	@$(TEST) -timeout 60m -run $(call tests,Exhaustive) $(call packages,Exhaustive)
@@ -132,7 +136,7 @@ suites-race:
 suites-plain:
 	$(TEST) -timeout 25m ./test/simulate
 	$(RACE) -short ./test/simulate
-	@$(TEST) -run $(call tests,WithoutRace AlsoWithoutRace) $(call packages,WithoutRace AlsoWithoutRace)
+	@$(TEST) -run $(call tests,WithoutRace) $(call packages,WithoutRace)
 
 clusters: more-tools ## the cases that start a Kafka of their own, and rare cases on real Kafka
 	@rm -f $(NOT_RUN_FILE)
@@ -147,8 +151,8 @@ faults: more-tools ## a few cells of the matrices of chaos and clients, kills wi
 
 long: more-tools ## the long cases; needs root
 	@rm -f $(NOT_RUN_FILE)
-	@$(TEST) -run $(call tests,Long) $(filter $(CORES),$(call packages,Long))
-	@$(RACE) -p 2 -run $(call tests,Long) $(filter-out $(ALONE) $(CORES),$(call packages,Long))
+	@$(TEST) -run $(call tests,Long) $(filter $(WITHOUT_RACE),$(call packages,Long))
+	@$(RACE) -p 2 -run $(call tests,Long) $(filter-out $(ALONE) $(WITHOUT_RACE),$(call packages,Long))
 	@$(RACE) -p 1 -run $(call tests,Long) $(filter $(ALONE),$(call packages,Long))
 	@$(NOT_RUN)
 
@@ -168,7 +172,7 @@ image: ## builds the image with buildah and runs it; needs root; installs builda
 release: ## builds the files of a release in dist/, the image too; the version is the tag of this commit; PLATFORMS=linux/amd64 limits it
 	packaging/release.sh
 
-# Longer runs, started by hand.
+## Longer runs, started by hand
 
 kube: ## the chart in a real API server; the first run builds the server in 7 minutes, and installs etcd if it is missing
 	test/kube/run.sh
@@ -176,9 +180,8 @@ kube: ## the chart in a real API server; the first run builds the server in 7 mi
 pods: tools ## the chart with real pods, on a node of its own or in the cluster of PODS_KUBECONFIG; needs root (PODS: flags such as -test.short)
 	test/pods/run.sh $(PODS)
 
-.PHONY: stalls
 # The delays keep functions from being inlined, which changes what they allocate.
-STALL ?= $(sort $(UNITS) $(DECODERS) $(filter-out %/ui,$(ACCESSORIES)))
+STALL ?= $(sort $(filter-out ./dedup%,$(UNITS)) $(filter-out %/ui,$(ACCESSORIES)))
 stalls: tools ## delays and suspends each test at random, to find those that depend on luck or on the machine's speed (STALL: flags and packages)
 	$(GO) run ./test/stall -skip Alloc $(STALL)
 
@@ -187,7 +190,8 @@ differential: ## sends random histories to real Kafka, directly and through Once
 	$(GO) test ./test/differential -count=1 -v -timeout 60m -parallel 5 -batches $(BATCHES)
 
 modelcheck: ## checks every state of small worlds in the cores, and that planted bugs are found
-	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/resolver ./proxy/internal/writer/core -count=1 -v -timeout 60m -run 'TestModelCheck' -full
+	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/kafka/resolver ./proxy/internal/writer/core -count=1 -v -timeout 60m -run 'TestModelCheck' -full
+	$(GO) test ./internal/ids/replay -count=1 -v -run TestModelCheck
 
 SEEDS ?= 10000
 simulate: ## tests the whole proxy in a simulation with SEEDS seeds; prints the smallest plan that still fails
@@ -195,7 +199,7 @@ simulate: ## tests the whole proxy in a simulation with SEEDS seeds; prints the 
 	$(GO) test ./test/simulate -count=1 -v -timeout 60m -run 'TestStream|TestKafkaAlone|TestFlaws' -seeds 3000
 
 security: ## each way to authenticate, on either side, with right, wrong, expired and replaced secrets
-	$(GO) test ./test/security -count=1 -v -timeout 30m -full -results $(CURDIR)/test/results/security.csv
+	$(GO) test ./test/security -count=1 -v -timeout 30m -run . -full -results $(CURDIR)/test/results/security.csv
 
 stamp: ## producers without a producer id, of six client libraries, on real Kafka: equal messages, lost answers and kills
 	$(GO) test ./test/e2e -count=1 -v -timeout 60m -run 'TestPlainProducers|TestEqual|TestKilled' -clicks 20s -clients -lost 300 -gate-kills 20 -broker-kills 5 -results $(CURDIR)/test/results
@@ -207,10 +211,9 @@ keys: ## programs that are killed 100 times and send again, with keys, while Onc
 	$(GO) test ./test/clients -count=1 -v -timeout 60m -run TestKeys -full
 	$(MAKE) keys-stores
 
-.PHONY: keys-stores
 keys-stores: ## for each of STORES: the same with a shared store, and masters that die, hang or lose keys; installs Valkey and Kvrocks with micromamba
 	for store in $(STORES); do export ONCEGATE_TEST_STORE=$$store; echo "*** $$store"; \
-		$(GO) test ./internal/keystore ./test/fill -count=1 && \
+		$(GO) test ./internal/store/keystore ./test/fill -count=1 && \
 		$(GO) test ./test/stores -count=1 -v -timeout 30m -parallel 4 -full && \
 		$(call KEY_KILLS,shared|emptied) || exit 1; \
 	done
@@ -218,7 +221,6 @@ keys-stores: ## for each of STORES: the same with a shared store, and masters th
 defaults: ## client libraries with nothing set but their bootstrap server, each beside a twin that goes straight to Kafka
 	$(GO) test ./test/defaults -count=1 -v -timeout 120m -full
 
-.PHONY: recipes
 recipes: tools ## the recipes of docs/recipes.md: kills Debezium, rsyslog, Spring and others while they send, beside controls; updates the page's table
 	@python3 -c 'import ensurepip' 2>/dev/null || test/install.sh ensurepip=python3-venv
 	$(GO) test ./test/recipes -count=1 -v -timeout 60m -full -update
@@ -262,6 +264,3 @@ bench: ## all measurements of docs/performance.md and test/results/bench, 55 min
 
 bench-compare: ## compares this tree with the revision REV by benchstat: Go benchmarks and whole proxies, in turns; 3 minutes
 	$(GO) run ./test/bench compare -rounds 10 -revision $(REV)
-
-demo:
-	$(GO) run ./cmd/oncegate demo

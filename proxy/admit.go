@@ -12,10 +12,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/internal/peer"
-	"github.com/oncegate/oncegate/proxy/internal/budget"
-	"github.com/oncegate/oncegate/proxy/internal/endpoint"
-	"github.com/oncegate/oncegate/proxy/internal/relay"
+	"github.com/oncegate/oncegate/internal/socket/peer"
+	"github.com/oncegate/oncegate/proxy/internal/conn/budget"
+	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/conn/relay"
 )
 
 // accepted takes over a new connection from a listener. It does not block.

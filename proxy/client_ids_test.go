@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // Long client ids are told apart, and take little memory.

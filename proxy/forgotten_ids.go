@@ -7,10 +7,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/match"
-	"github.com/oncegate/oncegate/internal/sizing"
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/ids/sizing"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
 
 const idsForgotten = "ids were forgotten before IDEMPOTENCY_WINDOW was over, so their messages may be stored again"

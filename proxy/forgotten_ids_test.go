@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
 
 func TestNoticeOfForgottenIDs(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // hangingRig returns a rig whose broker stores batches, but answers only after release is closed.

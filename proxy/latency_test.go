@@ -6,11 +6,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
-	"github.com/oncegate/oncegate/proxy/internal/stopwatch"
+	"github.com/oncegate/oncegate/proxy/internal/report/stopwatch"
 	"github.com/oncegate/oncegate/proxy/stats"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // The time that Oncegate adds is counted, for one request in stopwatch.TimedEach. The broker's time is

@@ -3,9 +3,9 @@ package proxy
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/internal/retries"
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/internal/report/retries"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
 
 // Notice says that protection is off or weaker than the user has asked for.

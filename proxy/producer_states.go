@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/report/roster"
 )
 
 // ProducerState describes one client that writes to one partition, for the status page.

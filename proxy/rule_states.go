@@ -1,7 +1,7 @@
 package proxy
 
 import (
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 

@@ -3,7 +3,7 @@ package proxy
 import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 

@@ -3,7 +3,7 @@ package proxy
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/report/counts"
 )
 
 // windowBytes is the memory that a producer's window takes, with its share of the map.

@@ -27,10 +27,10 @@ if [ ! -e "$tools/complete" ]; then
   touch "$tools/complete"
 fi
 
-"$tools/bin/ruff" check -q --no-cache test/bench test/recipes internal/identity/testdata
+"$tools/bin/ruff" check -q --no-cache test/bench test/recipes internal/ids/identity/testdata
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir "$tools/mypy" test/bench/senders
-"$tools/bin/shellcheck" packaging/build.sh packaging/manual.sh internal/certs/testdata/make.sh test/lint.sh test/pods/*.sh test/pods/node/*.sh test/recipes/*/install.sh
-javac -Xlint:all -Werror -proc:none -cp "$tools/jars/*" -d "$tools/classes" test/bench/senders/*.java internal/{certs,identity}/testdata/*.java
+"$tools/bin/shellcheck" packaging/build.sh packaging/manual.sh internal/config/certs/testdata/make.sh test/lint.sh test/pods/*.sh test/pods/node/*.sh test/recipes/*/install.sh
+javac -Xlint:all -Werror -proc:none -cp "$tools/jars/*" -d "$tools/classes" test/bench/senders/*.java internal/{config/certs,ids/identity}/testdata/*.java
 
 # Node looks for modules beside a script, so it is checked where they are installed.
 cp test/bench/senders/*.js "$tools"

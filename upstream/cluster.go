@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 

@@ -1,7 +1,7 @@
 package upstream
 
 import (
-	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/upstream/internal/sasl"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/resolver"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/resolver"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/test/fake"
 )
 

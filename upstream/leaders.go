@@ -11,7 +11,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 

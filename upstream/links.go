@@ -14,7 +14,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/pool"
+	"github.com/oncegate/oncegate/internal/socket/pool"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 

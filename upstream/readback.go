@@ -7,8 +7,8 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // Topics returns the partitions of all topics that Oncegate may see (needs Kafka 2.8). It passes

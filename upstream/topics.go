@@ -10,8 +10,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafkaerr"
-	"github.com/oncegate/oncegate/internal/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 

@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/identity"
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // This file reads the flags of oncegate audit that say what a duplicate is.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/scan"
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 	"github.com/oncegate/oncegate/upstream"
 )
 

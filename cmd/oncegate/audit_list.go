@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/export"
 	"github.com/oncegate/oncegate/internal/audit/scan"
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 func (f *auditFlags) parseList(format string) error {

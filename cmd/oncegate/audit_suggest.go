@@ -18,8 +18,8 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/suggest"
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // suggestions is the output of oncegate audit --suggest --json.

@@ -14,10 +14,10 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/identity"
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/keystore"
-	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/socket/peer"
+	"github.com/oncegate/oncegate/internal/store/keystore"
 )
 
 const checkUsage = `oncegate check asks a running Oncegate whether it is ready. It also prints what keeps

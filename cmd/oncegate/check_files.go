@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/credentials"
+	"github.com/oncegate/oncegate/internal/config/credentials"
 )
 
 // fileFaults reads the files that the proxy reads when it starts, with the proxy's own code. It

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/socket/peer"
 )
 
 // clientNetwork returns the function that listens for clients with TLS. It is nil

@@ -7,7 +7,7 @@ import (
 	"io"
 	"os"
 
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 // clusterFlags name a cluster as Kafka's own tools do. Each flag overrides one setting.

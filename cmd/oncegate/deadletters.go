@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/deadletter"
+	"github.com/oncegate/oncegate/internal/store/deadletter"
 )
 
 // deadLetterWatch reports problems of the dead-letter topics before the first repeat arrives. It

@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/inject"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 const injectUsage = `oncegate inject is the admission webhook that puts Oncegate into pods. The Helm

@@ -15,7 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/wait"
 )

@@ -3,9 +3,9 @@ package main
 import (
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/internal/config/certs"
+	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 const usage = `oncegate puts idempotence in front of a Kafka cluster.

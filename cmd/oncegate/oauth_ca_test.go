@@ -34,7 +34,7 @@ func TestCAOfTheTokenEndpoint(t *testing.T) {
 		return path
 	}
 	ca := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: endpoint.Certificate().Raw}))
-	other, err := os.ReadFile("../../internal/certs/testdata/other.pem")
+	other, err := os.ReadFile("../../internal/config/certs/testdata/other.pem")
 	if err != nil {
 		t.Fatal(err)
 	}

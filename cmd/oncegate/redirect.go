@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/redirect"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 const redirectUsage = `oncegate redirect sets firewall rules that send connections to Kafka through

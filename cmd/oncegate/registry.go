@@ -3,9 +3,9 @@ package main
 import (
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/config/certs"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // openRegistry returns the Schema Registry, or nil if the settings name none. It reads their files,

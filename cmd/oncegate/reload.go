@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
-	"github.com/oncegate/oncegate/internal/certs"
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/config/certs"
 )
 
 // rulesFile watches IDEMPOTENCY_KEYS_FILE.

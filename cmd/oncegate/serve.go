@@ -16,9 +16,9 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/credentials"
-	"github.com/oncegate/oncegate/internal/deadletter"
-	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/config/credentials"
+	"github.com/oncegate/oncegate/internal/store/deadletter"
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
 )

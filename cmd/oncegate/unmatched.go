@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
 )

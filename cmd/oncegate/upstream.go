@@ -4,7 +4,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/oauth"
+	"github.com/oncegate/oncegate/internal/config/oauth"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -1,6 +1,6 @@
 package keys
 
-import "github.com/oncegate/oncegate/internal/sequence"
+import "github.com/oncegate/oncegate/internal/kafka/sequence"
 
 // Producer identifies a client's producer id in one partition.
 type Producer struct {

@@ -3,8 +3,8 @@ package keys
 import (
 	"slices"
 
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
 	"github.com/oncegate/oncegate/internal/recent"
-	"github.com/oncegate/oncegate/internal/sequence"
 )
 
 // Row says what a record does to its record key.

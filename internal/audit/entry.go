@@ -3,7 +3,7 @@ package audit
 import (
 	"strconv"
 
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // Entry is a record of the log.

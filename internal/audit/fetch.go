@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafkaerr"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // fetchBytes is the size of one Fetch response. Up to three of them are in memory. A broker sends

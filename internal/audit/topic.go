@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
 )
 
 // Selection says which part of a topic is read. The zero value selects everything

@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/config/certs"
 )
 
 // tlsPrefixes begin the names of the settings for certificates.

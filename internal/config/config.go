@@ -4,7 +4,7 @@ package config
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // Config holds every setting. The table in docs/configuration.md is generated

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/secrets"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/config/secrets"
 )
 
 // prefixFaults checks prefixes such as SSL:// in the listen addresses against the other settings.

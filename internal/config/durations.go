@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 const day = input.Day

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/test/tier"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // setIdentity reads a rule's second word.

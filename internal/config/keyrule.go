@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // KeyRule says what makes the records of some topics unique. It is written as

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // KeyRules are separated by semicolons or new lines. A word that begins with # starts a comment,

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 // KeyStore names the servers that keep the ids of records. It is zero if Oncegate keeps them

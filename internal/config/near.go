@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 // unknown returns a warning for each variable that looks like a setting, but is not one. That is

@@ -9,9 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/certs"
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/properties"
+	"github.com/oncegate/oncegate/internal/config/certs"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/config/properties"
 )
 
 const (

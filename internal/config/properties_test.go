@@ -16,7 +16,7 @@ import (
 // of certificates.
 func withProperties(t *testing.T, text, variables string) (environ []string, data string) {
 	t.Helper()
-	data, err := filepath.Abs("../certs/testdata")
+	data, err := filepath.Abs("certs/testdata")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +241,7 @@ func TestValuesNameTheProperty(t *testing.T) {
 func TestSystemCAsForTheTokenEndpoint(t *testing.T) {
 	t.Parallel()
 	const endpoint = ";\nsasl.oauthbearer.token.endpoint.url=https://idp/t\n"
-	root, err := os.ReadFile("../certs/testdata/root.pem")
+	root, err := os.ReadFile("certs/testdata/root.pem")
 	if err != nil {
 		t.Fatal(err)
 	}

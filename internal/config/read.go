@@ -12,8 +12,8 @@ import (
 	"github.com/caarlos0/env/v10"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // errNotAccepted is the cause of a fault that the list of accepted values explains.

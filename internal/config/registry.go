@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // setting is one environment variable and the field of Config that describes it.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // Address is host:port; the host may be empty.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/config/certs"
 )
 
 // Each of these files asks for more security than a plain reading gives.
@@ -95,7 +95,7 @@ func TestValuesThatMayAskForMore(t *testing.T) {
 // A shell makes such a file of <(command). It can be read only once.
 func TestPropertiesFromAPipe(t *testing.T) {
 	t.Parallel()
-	pem, err := os.ReadFile("../certs/testdata/root.pem")
+	pem, err := os.ReadFile("certs/testdata/root.pem")
 	if err != nil {
 		t.Fatal(err)
 	}

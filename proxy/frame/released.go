@@ -1,5 +1,5 @@
 // Package frame keeps programs working that were written for an earlier release. The code and its
-// documentation are in internal/frame.
+// documentation are in internal/kafka/frame.
 //
 // Deprecated: this is a part of the proxy's implementation. Use package proxy.
 package frame
@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/kafka/frame"
 )
 
 const (

@@ -3,7 +3,7 @@
 // All other names are deprecated. They keep programs working that were written for an earlier release.
 package keyed
 
-import "github.com/oncegate/oncegate/proxy/internal/keyed"
+import "github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 
 type (
 	// Config says which topics have ids, and where the ids are kept.

@@ -8,15 +8,15 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/recent"
-	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 
 // The names in this file keep programs working that were written for an earlier release. The proxy does not use
-// them. Each method calls its counterpart in proxy/internal/keyed, which has the documentation.
+// them. Each method calls its counterpart in proxy/internal/ids/keyed, which has the documentation.
 
 // Deprecated: these are a part of the proxy's implementation.
 type (

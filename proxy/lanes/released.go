@@ -6,8 +6,8 @@ package lanes
 import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/produceerr"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 	"github.com/oncegate/oncegate/proxy/lanes/internal/pidpool"
 )
 

@@ -1,5 +1,5 @@
 // Package outcome keeps programs working that were written for an earlier release. The code and its
-// documentation are in proxy/internal/receipts.
+// documentation are in proxy/internal/retries/receipts.
 //
 // Deprecated: this is a part of the proxy's implementation. Use package proxy.
 package outcome
@@ -11,12 +11,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/journal"
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/produceerr"
-	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/receipts"
+	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/store/journal"
+	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -9,12 +9,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/kafkaerr"
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/produceerr"
-	"github.com/oncegate/oncegate/internal/resolver"
-	"github.com/oncegate/oncegate/proxy/internal/receipts"
-	"github.com/oncegate/oncegate/proxy/internal/resolve"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/resolver"
+	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/writer/resolve"
 	"github.com/oncegate/oncegate/upstream"
 )
 

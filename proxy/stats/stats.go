@@ -4,7 +4,7 @@ package stats
 import (
 	"sync/atomic"
 
-	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/report/counts"
 )
 
 // Counters count what a proxy does. They may be read at any time.

@@ -1,11 +1,11 @@
 // Package topics keeps programs working that were written for an earlier release. The code and its
-// documentation are in proxy/internal/topics.
+// documentation are in proxy/internal/produce/topics.
 //
 // Deprecated: this is a part of the proxy's implementation. Use package proxy.
 package topics
 
 import (
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 )
 
 type (

@@ -11,7 +11,7 @@ import (
 
 // microBenchmarks are the packages whose Go benchmarks are compared. Every batch passes
 // through them.
-var microBenchmarks = []string{"dedup", "internal/wire"}
+var microBenchmarks = []string{"dedup", "internal/kafka/wire"}
 
 // compared is one of the two revisions that are compared.
 type compared struct {

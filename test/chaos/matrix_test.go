@@ -3,7 +3,7 @@ package chaos
 import (
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 )
 
 // moment is the point of a Produce request's way at which a fault strikes.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/wait"

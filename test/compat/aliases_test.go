@@ -1,12 +1,13 @@
 package compat
 
 import (
+	"cmp"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"path"
 	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/exp/apidiff"
@@ -45,28 +46,34 @@ func changesOf(old, later *apidiff.Module) []apidiff.Change {
 	return apidiff.ModuleChanges(old, later).Changes
 }
 
-// renamed lists the internal types that released signatures mention, and that have other names now. A program can
-// have values of these types, but it can't name them.
-var renamed = []struct{ pkg, name, formerPkg, formerName string }{
-	{"internal/produceerr", "Meaning", "internal/meaning", "Meaning"},
-	{"internal/produceerr", "SequenceAction", "internal/meaning", "Fate"},
-}
+// Released signatures mention internal types. A program can have values of these types, but it can't name them. So they
+// may move to another folder, and these have got other names.
+var renamed = map[string]string{"produceerr.Meaning": "meaning.Meaning", "produceerr.SequenceAction": "meaning.Fate"}
 
-// giveFormerNames gives these types their former names, until undo is called.
+// giveFormerNames gives each internal type a name that is the same in all releases, until undo is called.
 func giveFormerNames(m *apidiff.Module) (undo func()) {
 	real := make(map[*types.TypeName]types.TypeName)
-	for _, p := range m.Packages {
+	seen := make(map[*types.Package]bool)
+	var visit func(p *types.Package)
+	visit = func(p *types.Package) {
+		if seen[p] || !strings.HasPrefix(p.Path(), m.Path+"/") {
+			return
+		}
+		seen[p] = true
 		for _, imported := range p.Imports() {
-			for _, r := range renamed {
-				obj, _ := imported.Scope().Lookup(r.name).(*types.TypeName)
-				if _, done := real[obj]; done || obj == nil || imported.Path() != m.Path+"/"+r.pkg {
-					continue
-				}
+			visit(imported)
+		}
+		above, _, isInternal := strings.Cut(p.Path(), "/internal/")
+		for _, name := range p.Scope().Names() {
+			if obj, ok := p.Scope().Lookup(name).(*types.TypeName); ok && isInternal {
+				pkg, former, _ := strings.Cut(cmp.Or(renamed[p.Name()+"."+name], p.Name()+"."+name), ".")
 				real[obj] = *obj
-				former := types.NewPackage(m.Path+"/"+r.formerPkg, path.Base(r.formerPkg))
-				*obj = *types.NewTypeName(obj.Pos(), former, r.formerName, obj.Type())
+				*obj = *types.NewTypeName(obj.Pos(), types.NewPackage(above+"/internal/"+pkg, pkg), former, obj.Type())
 			}
 		}
+	}
+	for _, p := range m.Packages {
+		visit(p)
 	}
 	return func() {
 		for obj, was := range real {

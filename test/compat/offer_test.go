@@ -74,7 +74,7 @@ func goNames(t *testing.T, of tree) *apidiff.Module {
 	names, err := output(of.dir, nil, "go", "list", "-e", "-find", "-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...")
 	must(t, err)
 	paths := slices.DeleteFunc(strings.Fields(string(names)), func(path string) bool {
-		return strings.Contains(path+"/", "/internal/") || strings.HasPrefix(path+"/", module+"/test/")
+		return strings.Contains(path+"/", "/internal/") || strings.Contains(path+"/", "/test/")
 	})
 	loaded, err := packages.Load(&packages.Config{Dir: of.dir, Mode: packages.NeedName | packages.NeedTypes}, paths...)
 	must(t, err)

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 )
 
 // This file has the steps of the stories.

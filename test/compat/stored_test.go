@@ -19,7 +19,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/redis"

@@ -3,7 +3,7 @@ package compat
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 )
 
 // story is something that a release has stored.

@@ -30,8 +30,12 @@ type answer struct {
 func (of tree) ask(t *testing.T, questions []question) (answers []answer) {
 	t.Helper()
 	dir := t.TempDir()
-	source, err := filepath.Abs("testdata/reader/main.go")
-	must(t, err)
+	source, code := dir+"/main.go", string(read(t, "testdata", "reader/main.go"))
+	_, err := os.Stat(filepath.Join(of.dir, "internal/credentials"))
+	if err != nil { // it has moved since 0.4.0
+		code = strings.Replace(code, "internal/credentials", "internal/config/credentials", 1)
+	}
+	must(t, os.WriteFile(source, []byte(code), 0o600))
 	overlay := fmt.Sprintf(`{"Replace": {%q: %q}}`, filepath.Join(of.dir, "cmd/reader/main.go"), source)
 	must(t, os.WriteFile(dir+"/overlay.json", []byte(overlay), 0o600))
 	_, err = output(of.dir, nil, "go", "build", "-buildvcs=false", "-ldflags=-w", "-overlay", dir+"/overlay.json", "-o", dir+"/reader", "./cmd/reader")

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/oncegate/oncegate/internal/sequence"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
 )
 
 // op is one thing that a producer does.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/sequence"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
 	"github.com/oncegate/oncegate/test/raw"
 )
 

@@ -149,7 +149,7 @@ func messages(t *testing.T) map[string]string {
 				return err
 			}
 			path = strings.TrimPrefix(path, root)
-			f := file{reasons: folder == "upstream" || strings.HasPrefix(path, "internal/kafkalog/"), texts: make(map[string]string)}
+			f := file{reasons: folder == "upstream" || strings.HasPrefix(path, "internal/kafka/kafkalog/"), texts: make(map[string]string)}
 			ast.Inspect(parsed, func(n ast.Node) bool {
 				// The page lists a message up to its first semicolon. What follows is advice.
 				if text, _, _ := strings.Cut(f.message(n), "; "); strings.Contains(text, " ") {

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/deadletter"
+	"github.com/oncegate/oncegate/internal/store/deadletter"
 	"github.com/oncegate/oncegate/test/audited"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/redis"

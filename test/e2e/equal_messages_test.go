@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/tier"

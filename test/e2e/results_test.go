@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 	"github.com/oncegate/oncegate/test/sheet"
 )
 

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/keystore"
+	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/test/wait"
 )
 

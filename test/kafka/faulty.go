@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 )
 
 // Plan parses a fault plan; see faults.Parse. The test fails if the plan is not valid.

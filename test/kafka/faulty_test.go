@@ -3,7 +3,7 @@ package kafka
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 )
 
 // Several tests put fault proxies before the same brokers. They take turns.

@@ -3,7 +3,7 @@ package kafka
 import (
 	"sync"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // Successes counts the records whose success has reached a proxy on the clients' side. For Oncegate,

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/tap"
 )

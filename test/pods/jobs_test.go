@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 )
 
 // expectEnd waits until the producer's Job has ended. It must be Complete or Failed, as want says.

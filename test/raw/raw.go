@@ -11,7 +11,7 @@ import (
 	"github.com/klauspost/compress/snappy"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"

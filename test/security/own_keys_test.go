@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"

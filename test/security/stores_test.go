@@ -19,7 +19,7 @@ import (
 )
 
 // made holds files from keytool and openssl. Their password is changeit, their name kafka.test.
-const made = "../../internal/certs/testdata/"
+const made = "../../internal/config/certs/testdata/"
 
 // Stores and encrypted keys work on all four sides: brokers, clients, the store of keys and the
 // registry. Every other end wants a certificate. Without the passwords, oncegate config names each format.

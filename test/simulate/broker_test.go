@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // broker is a small model of a Kafka broker. Like Kafka, it processes the requests of a connection

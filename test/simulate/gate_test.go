@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/journal"
-	"github.com/oncegate/oncegate/internal/keystore"
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/store/journal"
+	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"

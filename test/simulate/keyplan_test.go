@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 )
 
 // keysPlan says how the topic's records are stored by their keys.

@@ -3,7 +3,7 @@ package simulate
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 )
 
 // Bugs that the simulation has found with keys.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // ledger is the referee's book for a topic with keys. It has an entry for each message. All records

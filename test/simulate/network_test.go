@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // network carries frames between the proxy and its peers.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // receipts is used to find out how many duplicates of a batch the promise allows.

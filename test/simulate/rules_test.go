@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 

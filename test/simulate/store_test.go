@@ -22,7 +22,7 @@ import (
 
 const storeAddr = "store:6379"
 
-// store is the shared store of keys. The proxy talks to it through the real internal/keystore and
+// store is the shared store of keys. The proxy talks to it through the real internal/store/keystore and
 // go-redis. miniredis runs the commands and the Lua scripts. It is called directly, so that the
 // simulation decides when a command runs.
 type store struct {

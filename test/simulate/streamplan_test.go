@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // setting is what a plan with streams says about Kafka and the store.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 )
 
 // Two applications send some equal keys through two Oncegates, so a batch is written in turns. One

@@ -1,5 +1,5 @@
 // Package tap stands between a client and a server, and lets a test decide what passes. For
-// faults that strike real clients at random, see internal/faults.
+// faults that strike real clients at random, see internal/socket/faults.
 package tap
 
 import (

@@ -6,11 +6,11 @@
 //
 // Each tier is a target of the Makefile. A test without a call runs with the rest of its package.
 //
-// A plain go test runs the tests of all tiers, so -run with a name is enough for any test. With
-// -short, it skips them.
+// A plain go test skips these tests, unless -run names them.
 package tier
 
 import (
+	"flag"
 	"os"
 	"testing"
 )
@@ -56,15 +56,12 @@ func WithoutRace(t *testing.T) {
 	belongsTo(t, "suites")
 }
 
-// AlsoWithoutRace marks a test that make suites runs a second time. Without the race detector,
-// Oncegate writes with other system calls.
-func AlsoWithoutRace(*testing.T) {}
-
 // belongsTo skips the test if the Makefile runs another target. TEST_TIER names that target.
 func belongsTo(t *testing.T, target string) {
 	t.Helper()
 	running := os.Getenv("TEST_TIER")
-	if testing.Short() || running != "" && running != target {
+	isNamed := running == "" && flag.Lookup("test.run").Value.String() != ""
+	if testing.Short() || running != target && !isNamed {
 		t.Skipf("it runs in make %s", target)
 	}
 }

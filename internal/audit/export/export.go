@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/scan"
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // Options say what is written.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/scan"
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // listOf returns the list with one duplicate. It is at offset 7, and the offset of its first copy is not known.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // Limits of what Common returns.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // recordTime is the timestamp of all records, in milliseconds.

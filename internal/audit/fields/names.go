@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // Not all of a record is a candidate: long texts, deep fields and the later items of an array are

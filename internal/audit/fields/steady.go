@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // Steady returns a value for a rule's option compare=: the record key and the fields, without the times and traces,

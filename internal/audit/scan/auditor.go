@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/identity"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // Options says what an [Auditor] looks for, and how much memory it may use.

@@ -8,7 +8,7 @@ import (
 	"sort"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/sequence"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
 )
 
 // maxUnseen limits the gaps that are remembered for one producer, epoch and

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // BenchmarkJudge takes a full sample of orders with three events each, so that pairs are tried.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // field is a column, and what it seems to be.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 const (

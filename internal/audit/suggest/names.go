@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
-	"github.com/oncegate/oncegate/internal/identity"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // role is what a part's name says about it. The roles from roleUnnamed on may be ids, with the

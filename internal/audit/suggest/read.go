@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/identity"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // Options say how a sample is taken.

@@ -1,9 +1,9 @@
 package produce
 
 import (
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/proxy/internal/report/roster"
 )
 
 // A client with acks=0 is only a client that is not told. The writer takes its batches under a rule, and with

@@ -3,12 +3,12 @@ package produce
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/internal/retries"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/report/retries"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/roster"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+	"github.com/oncegate/oncegate/proxy/internal/report/roster"
 )
 
 // Messages that were sent twice are counted when their batch gets a success, so an attempt that fails

@@ -1,8 +1,8 @@
 package produce
 
 import (
-	"github.com/oncegate/oncegate/proxy/internal/produce/stamping"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/retries/stamping"
 )
 
 // Only stamping needs to know which responses have reached the client. So these methods call that step,

@@ -1,10 +1,10 @@
 package produce
 
 import (
-	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 )
 
 // howSent returns how a batch went to the client's broker. It must be called before the batch is settled. Its partition

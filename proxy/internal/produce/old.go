@@ -1,11 +1,11 @@
 package produce
 
 import (
-	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+	"github.com/oncegate/oncegate/proxy/internal/report/roster"
 )
 
 // Produce v0 to v2 carries message sets, which have no field for a producer id. No step handles them, and they

@@ -3,9 +3,9 @@ package produce
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/internal/retries"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/report/retries"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 

@@ -2,9 +2,9 @@ package produce
 
 import (
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/roster"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+	"github.com/oncegate/oncegate/proxy/internal/report/roster"
 )
 
 // countForwarded tells the counters which batches of p go upstream, and how.

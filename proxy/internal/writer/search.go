@@ -9,11 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/resolver"
-	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/resolver"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )

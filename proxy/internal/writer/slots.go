@@ -1,7 +1,7 @@
 package writer
 
 import (
-	"github.com/oncegate/oncegate/internal/sequence"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 

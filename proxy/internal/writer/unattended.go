@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/frame"
-	"github.com/oncegate/oncegate/internal/kafkaerr"
-	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 )
 
 // Unattended returns a set that has no client, for the batches that an earlier process has left. known has their topics.

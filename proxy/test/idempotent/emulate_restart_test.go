@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // Kafka has no idempotence. A batch is stored, and Oncegate is killed before it knows. The retry has

@@ -4,7 +4,7 @@ package idempotent_test
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 func TestMain(m *testing.M) { proxytest.Main(m) }

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/internal/wire"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // Producers have several requests in flight. Answers get lost, the broker refuses batches, and

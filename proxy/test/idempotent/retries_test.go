@@ -10,10 +10,10 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/oncegate/oncegate/internal/faults"
-	"github.com/oncegate/oncegate/internal/peer"
+	"github.com/oncegate/oncegate/internal/socket/faults"
+	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 )
 

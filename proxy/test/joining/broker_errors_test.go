@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // With keys only in memory, a joined batch has its client's producer id. The broker doesn't recognise

@@ -3,7 +3,7 @@ package keys_test
 import (
 	"testing"
 
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // A batch is damaged on its way. Its new records must not get a new checksum, and must not be taken

@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // A record of an aborted transaction was never stored, so it must be stored when it comes again.

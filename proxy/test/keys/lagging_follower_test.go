@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
-	"github.com/oncegate/oncegate/proxy/internal/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // The leader has a batch, but a follower hangs. Meanwhile its records come again in other batches,

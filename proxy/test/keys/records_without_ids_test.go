@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
 )
 

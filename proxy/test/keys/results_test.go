@@ -8,13 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/produce/steptest"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/proxy/test/steptest"
 	"github.com/oncegate/oncegate/test/batches"
 )
 

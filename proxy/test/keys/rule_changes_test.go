@@ -5,10 +5,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // The rules change while producers write. The new rule decides from the next batch on. The retries of

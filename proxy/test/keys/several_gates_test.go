@@ -7,11 +7,11 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
 )
 

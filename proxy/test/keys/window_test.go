@@ -13,10 +13,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/keyed"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )

@@ -9,15 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
-	"github.com/oncegate/oncegate/test/tier"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
 // Oncegate's user may write to a topic but not read it, and Oncegate is killed with a batch in
 // flight. The client goes on without an error, and nothing is stored twice.
 func TestKilledWithoutTheRightToRead(t *testing.T) {
-	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		late        bool // the next process does not send the batch again by itself

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/oncegate/oncegate/internal/peer"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/internal/socket/peer"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // A client reads a success, and resets its connection before its machine has acknowledged the

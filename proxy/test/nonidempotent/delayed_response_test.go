@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // A value is stored, but its answer hangs, and the client gives up. A newer value is acknowledged

@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // k=1 waits at a broker that hangs. The client keeps that connection, and writes k=2 to the new leader. k=1 must be

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/faults"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/internal/socket/faults"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // Kafka starts again with an empty log, or with one that lacks the last records. A connection

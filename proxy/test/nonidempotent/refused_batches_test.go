@@ -7,10 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/journal"
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
-	"github.com/oncegate/oncegate/test/tier"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // A client disconnects before it learns that its batch was refused, and its retry fills the
@@ -65,7 +64,6 @@ func TestLateRefusalWhileAPartIsWritten(t *testing.T) {
 // The first attempt is refused while the retry is in flight, and Oncegate is killed. The
 // client sends the message again. It must be stored once.
 func TestKilledAfterALateRefusal(t *testing.T) {
-	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})

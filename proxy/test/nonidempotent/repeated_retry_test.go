@@ -3,7 +3,7 @@ package nonidempotent_test
 import (
 	"testing"
 
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // A batch with two values of a key gets an error. The broker acknowledges its retry, but the client

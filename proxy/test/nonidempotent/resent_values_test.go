@@ -12,10 +12,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )

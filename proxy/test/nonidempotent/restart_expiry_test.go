@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // Copies are forgotten, for their age or their number, while k=1 is still being sent again. k=2 must

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // k=1 and k=2 are in flight when Oncegate is killed, and it is left to the client to send them again.

@@ -6,15 +6,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // Oncegate is killed before it knows whether a batch is stored. The client sends the records
 // again, in some form. They are stored once.
 func TestKilledWithABatchInFlight(t *testing.T) {
-	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		retry  Batch
@@ -145,7 +143,6 @@ func TestErrorBesideASuccessOutlivesARestart(t *testing.T) {
 // is killed while it writes that record into the batch's slot. Then the other record is sent
 // again: it isn't stored yet.
 func TestKilledWhileAPartIsStored(t *testing.T) {
-	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	broker := NewBroker(t)
 	first := NewJournaled(t, broker, t.TempDir())

@@ -11,13 +11,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/peer"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
 	"github.com/oncegate/oncegate/proxy/stats"
-	"github.com/oncegate/oncegate/test/tier"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // A client sends a request for many partitions again. One question about the topic is enough.
@@ -488,7 +487,6 @@ func (r remote) RemoteAddr() net.Addr { return r.addr }
 // A producer with acks=0 reads no answers. It must learn from a failed write that the broker
 // has closed the connection.
 func TestWritesFailWithoutAcks(t *testing.T) {
-	tier.AlsoWithoutRace(t)
 	t.Parallel()
 	r := NewRig(t)
 	c := r.Dial(t)

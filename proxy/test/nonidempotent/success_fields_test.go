@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
-	. "github.com/oncegate/oncegate/proxy/internal/proxytest"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
 // Oncegate answers a retry by itself. The answer has the log start offset, and the time at which the

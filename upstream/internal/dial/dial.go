@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/upstream/internal/sasl"
 )
 

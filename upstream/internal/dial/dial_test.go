@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
-	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/secured"
 	"github.com/oncegate/oncegate/upstream/internal/sasl"

@@ -15,9 +15,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/produceerr"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // checked is a batch of a Produce request whose sequence Oncegate checks.

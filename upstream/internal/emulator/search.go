@@ -8,9 +8,9 @@ import (
 	"github.com/IBM/sarama"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // log returns the log of a partition. It is read over the standIn's own connection, and so with the

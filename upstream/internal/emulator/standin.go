@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // standIn sits between Oncegate and one connection to a broker. It answers the requests that need

@@ -11,7 +11,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/xdg-go/scram"
 
-	"github.com/oncegate/oncegate/internal/secrets"
+	"github.com/oncegate/oncegate/internal/config/secrets"
 )
 
 // Mechanism is a SASL mechanism that Oncegate can use to log in to brokers.

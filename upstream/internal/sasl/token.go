@@ -12,8 +12,8 @@ import (
 
 	"github.com/aws/aws-msk-iam-sasl-signer-go/signer"
 
-	"github.com/oncegate/oncegate/internal/oauth"
-	"github.com/oncegate/oncegate/internal/secrets"
+	"github.com/oncegate/oncegate/internal/config/oauth"
+	"github.com/oncegate/oncegate/internal/config/secrets"
 )
 
 // TokenSource fetches a token for OAUTHBEARER. If expires is zero, the time is not known.

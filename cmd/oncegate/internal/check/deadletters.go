@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/deadletter"
+	"github.com/oncegate/oncegate/internal/store/deadletter"
 )
 
 // checkDeadLetters reports why the topics in dead-letter= can't take the records that the rules

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/IBM/sarama"
 
+	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // Limits for sampling records.
@@ -137,14 +137,4 @@ func (c *checker) checkSamples(rule *Rule, found *RuleReport) {
 }
 
 // printable escapes what a terminal would not show as text.
-func printable(text string) string {
-	var b strings.Builder
-	for _, c := range strings.ToValidUTF8(text, "\ufffd") {
-		if strconv.IsPrint(c) {
-			b.WriteRune(c)
-		} else {
-			b.WriteString(strings.Trim(strconv.QuoteRune(c), "'"))
-		}
-	}
-	return b.String()
-}
+var printable = audit.Printable

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/journal"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -7,7 +7,7 @@ import (
 	"net"
 	"syscall"
 
-	"github.com/oncegate/oncegate/internal/ports"
+	"github.com/oncegate/oncegate/internal/socket/ports"
 )
 
 // brokerPort says which port of the brokers' range a broker gets.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafkaerr"
-	"github.com/oncegate/oncegate/internal/sizing"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/ids/sizing"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // Room says where ids are kept.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // tally counts the ids in the records of one topic. It keeps none of their content.

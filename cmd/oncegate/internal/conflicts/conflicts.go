@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
-	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/internal/identity"
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/records"
-	"github.com/oncegate/oncegate/internal/wire"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/counts"
 )
 
 const (

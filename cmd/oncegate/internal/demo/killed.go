@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/internal/faults"
-	"github.com/oncegate/oncegate/internal/journal"
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/socket/faults"
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 

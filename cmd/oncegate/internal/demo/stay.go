@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
-	"github.com/oncegate/oncegate/internal/faults"
+	"github.com/oncegate/oncegate/internal/socket/faults"
 )
 
 // The ports of `oncegate demo --stay`, as in the docs. If one is taken, another is used.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 // The annotations of a pod. docs/kubernetes.md explains them.

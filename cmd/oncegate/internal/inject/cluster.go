@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/input"
-	"github.com/oncegate/oncegate/internal/origin"
+	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/config/origin"
 )
 
 // cluster talks to the API server with the pod's service account. It needs only four

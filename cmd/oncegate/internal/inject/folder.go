@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/oncegate/oncegate/internal/certs"
+	"github.com/oncegate/oncegate/internal/config/certs"
 )
 
 // keyPassword is the file with the password of an encrypted key or a store.

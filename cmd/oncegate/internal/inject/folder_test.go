@@ -24,7 +24,7 @@ func TestStoresInTheFolder(t *testing.T) {
 			}
 		}
 		for name, from := range files {
-			content, err := os.ReadFile("../../../../internal/certs/testdata/" + from)
+			content, err := os.ReadFile("../../../../internal/config/certs/testdata/" + from)
 			if err != nil {
 				t.Fatal(err)
 			}

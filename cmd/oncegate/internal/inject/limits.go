@@ -3,7 +3,7 @@ package inject
 import (
 	"fmt"
 
-	"github.com/oncegate/oncegate/internal/input"
+	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 // A response can be far larger than its pod: each variable is set in each container. And Kubernetes

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
-	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
 )
 

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
 )
 

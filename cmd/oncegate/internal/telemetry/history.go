@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 

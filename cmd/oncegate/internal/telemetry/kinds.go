@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/report/counts"
 )
 
 // This file says what the page does with each kind of notice: how bad it is, which others have the same cause,

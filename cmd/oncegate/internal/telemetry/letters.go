@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/report/counts"
 )
 
 // DeadLetters are the messages that a rule's topics have in its dead-letter topic.

@@ -1,7 +1,7 @@
 package telemetry
 
 import (
-	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/raw"

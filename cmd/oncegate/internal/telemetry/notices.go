@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/raw"
@@ -22,7 +22,7 @@ import (
 func TestEachKindHasANotice(t *testing.T) {
 	t.Parallel()
 	var source strings.Builder
-	for _, folder := range []string{"cmd", "internal/counts", "proxy"} {
+	for _, folder := range []string{"cmd", "internal/report/counts", "proxy"} {
 		err := filepath.WalkDir("../../../../"+folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") || filepath.Base(path) == "kinds.go" {
 				return err

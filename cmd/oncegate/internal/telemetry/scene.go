@@ -3,8 +3,8 @@ package telemetry
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/internal/match"
+	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/limit"
-	"github.com/oncegate/oncegate/internal/identity"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/credentials"
+	"github.com/oncegate/oncegate/internal/config/credentials"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/wait"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
-	"github.com/oncegate/oncegate/internal/counts"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
 )
 

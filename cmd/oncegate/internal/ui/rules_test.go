@@ -14,7 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
-	"github.com/oncegate/oncegate/internal/records"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/kafka"

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/endpoint"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
-	. "github.com/oncegate/oncegate/proxy/internal/produce/steptest"
+	. "github.com/oncegate/oncegate/proxy/test/steptest"
 )
 
 // A broker would close the client's connection.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 )
 
 // Offsets holds a broker's responses to ListOffsets. It lacks the partitions for which there is no response.

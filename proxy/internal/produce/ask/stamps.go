@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/backoff"
-	"github.com/oncegate/oncegate/internal/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -1,6 +1,6 @@
 package step
 
-import "github.com/oncegate/oncegate/proxy/internal/notices"
+import "github.com/oncegate/oncegate/proxy/internal/report/notices"
 
 // NoticeUnheardLoss reports that a batch with acks=0 was not stored.
 func (c *Client) NoticeUnheardLoss(topic string) {

@@ -2,10 +2,10 @@ package step
 
 import (
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/receipts"
-	"github.com/oncegate/oncegate/proxy/internal/windows"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/track/windows"
 )
 
 // Batch is one partition of a Produce request.

@@ -4,10 +4,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/counts"
-	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/notices"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
 
 // WithLogStart is the first Produce version whose response has the log start offset.

@@ -3,7 +3,7 @@ package step
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/proxy/internal/notices"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
 
 // LagNoticeAfter is how long a client's requests may wait without a break before Oncegate raises LagNotice.

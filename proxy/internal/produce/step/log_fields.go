@@ -3,9 +3,9 @@ package step
 import (
 	"context"
 
-	"github.com/oncegate/oncegate/internal/kafkalog"
-	"github.com/oncegate/oncegate/internal/wire"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -6,7 +6,7 @@
 package step
 
 import (
-	"github.com/oncegate/oncegate/internal/frame"
+	"github.com/oncegate/oncegate/internal/kafka/frame"
 )
 
 // Request is a request of a client, and what was decided on its batches.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	. "github.com/oncegate/oncegate/proxy/internal/produce/steptest"
+	. "github.com/oncegate/oncegate/proxy/test/steptest"
 )
 
 func TestRequestIsRepeatableOnlyIfAllBatchesHaveSequences(t *testing.T) {

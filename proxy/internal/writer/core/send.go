@@ -1,6 +1,6 @@
 package core
 
-import "github.com/oncegate/oncegate/internal/sequence"
+import "github.com/oncegate/oncegate/internal/kafka/sequence"
 
 const millisecond = 1_000_000
 

@@ -3,7 +3,7 @@ package core
 import (
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
 )
 
 // Response is a broker's response to a batch.

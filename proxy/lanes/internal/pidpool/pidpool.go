@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 	"github.com/oncegate/oncegate/proxy/lanes/internal/sequencer"
 )
 

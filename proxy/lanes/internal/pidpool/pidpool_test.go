@@ -3,7 +3,7 @@ package pidpool
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/proxy/internal/topics"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 )
 
 // A partition's first batch is refused, so its counter is removed. The next batch is stored. Its

@@ -1,7 +1,7 @@
 package pidpool
 
 import (
-	"github.com/oncegate/oncegate/internal/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
 	"github.com/oncegate/oncegate/proxy/lanes/internal/sequencer"
 )
 

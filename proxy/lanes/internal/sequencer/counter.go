@@ -1,8 +1,8 @@
 package sequencer
 
 import (
-	"github.com/oncegate/oncegate/internal/produceerr"
-	"github.com/oncegate/oncegate/internal/sequence"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
 )
 
 // Partition is a partition of one incarnation of a topic.

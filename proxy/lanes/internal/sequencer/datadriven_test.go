@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/oncegate/oncegate/internal/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
 )
 
 // The dialogues in testdata are the rules. Each is about one producer at a time, which "lease" begins.

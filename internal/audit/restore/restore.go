@@ -1,0 +1,280 @@
+// Package restore puts messages from a dead-letter topic back into their own topic.
+//
+// The dead letters include true repeats, and copies of messages that are stored. Only an id can tell these from
+// the messages that a wrong rule has left out. So the topic is searched for the letters' ids first.
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"strings"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/store/deadletter"
+)
+
+// Job says what is put back.
+type Job struct {
+	Letters, Topic *audit.Topic
+	// By says what makes a message unique. If it is nil, every letter of the topic is put back.
+	By *records.Identity
+	// Send writes messages to the topic, in their order.
+	Send func([]deadletter.Message) error
+
+	rules map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
+}
+
+// Result counts the messages of the dead-letter topic.
+type Result struct {
+	Restored  int // put back
+	WithoutID int // those of them that have no id
+	Known     int // the topic or an earlier letter has their id
+	Different int // those of Known that equal no message in the topic
+	Undecided int // those of Different that a rule with the job's own identity has left out
+	Overtaken int // those of Known that came after a letter which is put back for their record key, on a compacted topic
+	Outdated  int // the topic is compacted, and their record key may have a later message
+	Misplaced int // they name a partition that the topic does not have
+	Foreign   int // they belong to other topics, or Oncegate has not written them
+
+	Deleted int64 // Kafka has deleted them from the dead-letter topic; they may have belonged to any topic
+}
+
+// sendBytes is about how much is written at once.
+const sendBytes = 4 << 20
+
+// Run does the job. After an error, the result says how much was done.
+func (j *Job) Run(ctx context.Context) (Result, error) {
+	c := newChooser(j.Topic.Compacted(), j.By != nil && j.By.OnlyKeyOrContent())
+	if j.By != nil {
+		if err := j.survey(ctx, c); err != nil {
+			return Result{}, err
+		}
+	}
+	var done, current Result
+	var pending []deadletter.Message
+	size := 0
+	flush := func() error {
+		if err := j.Send(pending); err != nil {
+			return fmt.Errorf("writing to %s: %w", j.Topic.Name, err)
+		}
+		done = current
+		pending = pending[:0]
+		size = 0
+		return nil
+	}
+	foreign, err := j.eachLetter(ctx, func(l *deadletter.Letter, m message) error {
+		if !j.hasPartition(l) {
+			current.Misplaced++
+			return nil
+		}
+		switch c.choose(m) {
+		case overtaken:
+			current.Overtaken++
+			fallthrough
+		case known:
+			current.Known++
+			if c.differs(m) {
+				current.Different++
+				if identityOf(l.Rule) == j.By.Parts {
+					current.Undecided++
+				}
+			}
+			return nil
+		case outdated:
+			current.Outdated++
+			return nil
+		}
+		current.Restored++
+		if j.By != nil && !m.hasID() {
+			current.WithoutID++
+		}
+		pending = append(pending, deadletter.Message{Record: l.Record, Partition: l.Partition})
+		size += pending[len(pending)-1].Size()
+		if size < sendBytes {
+			return nil
+		}
+		return flush()
+	})
+	current.Foreign = foreign
+	if err == nil {
+		err = flush()
+	}
+	if err == nil && done == (Result{Foreign: foreign}) {
+		err = j.explainNoLetters(ctx, foreign)
+	}
+	done.Deleted = j.Letters.Moved()
+	for _, r := range j.Letters.Ranges {
+		done.Deleted += r.LogStart
+	}
+	return done, err
+}
+
+// survey tells c which of the letters' ids and record keys the topic has.
+func (j *Job) survey(ctx context.Context, c *chooser) error {
+	letters, withID := 0, 0
+	_, err := j.eachLetter(ctx, func(l *deadletter.Letter, m message) error {
+		if !j.hasPartition(l) {
+			return nil
+		}
+		c.expect(m)
+		letters++
+		if m.hasID() {
+			withID++
+		}
+		return nil
+	})
+	switch {
+	case err != nil, letters == 0:
+		return err
+	case withID == 0:
+		return ErrNoIDs
+	}
+	for b, err := range j.Topic.Batches(ctx) {
+		if err != nil {
+			return err
+		}
+		if b.Aborted || b.Open {
+			continue
+		}
+		all := make([]identity.Record, len(b.Entries))
+		for i := range all {
+			all[i] = b.Entries[i].Record()
+		}
+		read, err := j.read(ctx, all)
+		if err != nil {
+			return err
+		}
+		byRule, err := j.readByRules(ctx, all)
+		if err != nil {
+			return err
+		}
+		for i, m := range read {
+			m.timestamp, m.at = b.Entries[i].Timestamp, place{b.Partition, b.Entries[i].Offset}
+			for _, ids := range byRule {
+				m.ruleIDs = append(m.ruleIDs, ids[i].Key)
+			}
+			c.stored(m)
+		}
+	}
+	return ctx.Err()
+}
+
+// ErrNoIDs means that the identity fits none of the letters. Nothing is put back then.
+var ErrNoIDs = errors.New("none of the dead letters has such an id")
+
+// eachLetter calls f for the topic's letters, in their order. It returns the number of other messages.
+func (j *Job) eachLetter(ctx context.Context, f func(*deadletter.Letter, message) error) (foreign int, err error) {
+	for b, err := range j.Letters.Batches(ctx) {
+		if err != nil {
+			return foreign, err
+		}
+		var letters []deadletter.Letter
+		var all []identity.Record
+		for i := range b.Entries {
+			l, ok := deadletter.Unwrap(b.Entries[i].Record())
+			if !ok || l.Topic != j.Topic.Name || b.Aborted || b.Open {
+				foreign++
+				continue
+			}
+			letters = append(letters, l)
+			all = append(all, l.Record)
+			j.noteRule(l.Rule)
+		}
+		byRule, err := j.readByRules(ctx, all)
+		if err != nil {
+			return foreign, err
+		}
+		read, err := j.read(ctx, all)
+		for i := 0; err == nil && i < len(read); i++ {
+			if ids := byRule[letters[i].Rule]; ids != nil && ids[i].Key != (keys.Key{}) {
+				read[i].ruleIDs = [][2]uint64{ids[i].Key}
+			}
+			read[i].at = place{letters[i].FirstPartition, letters[i].FirstOffset}
+			err = f(&letters[i], read[i])
+		}
+		if err != nil {
+			return foreign, err
+		}
+	}
+	return foreign, ctx.Err()
+}
+
+// hasPartition reports whether the topic has a letter's partition.
+func (j *Job) hasPartition(l *deadletter.Letter) bool {
+	return l.Partition >= 0 && int(l.Partition) < len(j.Topic.Ranges)
+}
+
+// noteRule adds a letter's rule to those whose ids are read. They matter only on a compacted topic.
+func (j *Job) noteRule(rule string) {
+	if _, noted := j.rules[rule]; noted || j.By == nil || !j.Topic.Compacted() {
+		return
+	}
+	if j.rules == nil {
+		j.rules = make(map[string]*records.Identity)
+	}
+	j.rules[rule] = nil
+	parts, err := identity.Parse(identityOf(rule))
+	if err == nil && (j.By.Registry != nil || !parts.NeedsRegistry()) {
+		id := *j.By
+		id.By = records.ByParts
+		id.Parts = parts.String()
+		j.rules[rule] = &id
+	}
+}
+
+// identityOf returns the identity in a letter's rule.
+func identityOf(rule string) string {
+	_, text, _ := strings.Cut(rule, " ")
+	return text
+}
+
+// readByRules returns the ids of some records under each rule.
+func (j *Job) readByRules(ctx context.Context, all []identity.Record) (map[string][]keys.Record, error) {
+	byRule := make(map[string][]keys.Record)
+	for rule, id := range j.rules {
+		if id == nil {
+			continue
+		}
+		got, err := records.Assemble(all).ReadKeys(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		byRule[rule] = got.Records
+	}
+	return byRule, nil
+}
+
+// read returns what the chooser needs of some records. Ids are read as a rule reads them.
+func (j *Job) read(ctx context.Context, all []identity.Record) ([]message, error) {
+	read := make([]message, len(all))
+	if j.By == nil {
+		return read, nil
+	}
+	got, err := records.Assemble(all).ReadKeys(ctx, j.By)
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range all {
+		read[i] = message{id: got.Records[i].Key, content: contentOf(&r), recordKey: string(r.Key), timestamp: r.Timestamp}
+	}
+	return read, nil
+}
+
+var seed = maphash.MakeSeed()
+
+// contentOf returns a digest of a message's record key, value and headers.
+func contentOf(r *identity.Record) uint64 {
+	pair := func(before uint64, a, b []byte) uint64 {
+		return maphash.Comparable(seed, [...]uint64{before, maphash.Bytes(seed, a), maphash.Bytes(seed, b)})
+	}
+	sum := pair(0, r.Key, r.Value)
+	for _, h := range r.Headers {
+		sum = pair(sum, h.Name, h.Value)
+	}
+	return sum
+}

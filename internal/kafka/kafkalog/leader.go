@@ -1,0 +1,184 @@
+package kafkalog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/socket/pool"
+)
+
+// LeaderClient reads and writes logs at their leaders, over Oncegate's own connections. It keeps idle
+// connections for a while, since brokers limit how many may be opened in a second. The zero value is
+// ready for use.
+type LeaderClient struct {
+	idle pool.Idle[*leaderConn]
+}
+
+type leaderConn struct {
+	net.Conn
+	versions Versions
+}
+
+// leaderIdle is how long an unused connection is kept.
+const leaderIdle = 10 * time.Second
+
+// Brokers is what a LeaderClient needs from a cluster.
+type Brokers interface {
+	// KnownLeader returns the id and address of a partition's leader from the last metadata. ok is
+	// false if there is none, or if the metadata may be stale.
+	KnownLeader(topic string, index int32) (id int32, addr string, ok bool)
+	// FindLeader asks the brokers for the address of a partition's leader.
+	FindLeader(topic string, index int32) (addr string, err error)
+	// MarkStale records that the known leaders of a topic may be out of date.
+	MarkStale(topic string)
+	// Timeout returns how long Dial may take, and any request other than Produce.
+	Timeout() time.Duration
+	// Dial connects and logs in to a broker.
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+	// RoundTrip sends a request and returns the response.
+	RoundTrip(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error)
+	// IsDialError reports whether err means that connecting has failed.
+	IsDialError(err error) bool
+	// IsClosed reports whether err means that a connection has ended.
+	IsClosed(err error) bool
+}
+
+// Cluster is a type that embeds a ClusterAccess. In the product, it is an *upstream.Cluster.
+type Cluster interface{ clusterBrokers() Brokers }
+
+// ClusterAccess lets this package get the Brokers of a type that embeds it. That type is public, and
+// needs no exported method for this.
+type ClusterAccess struct{ brokers Brokers }
+
+// NewClusterAccess returns the value that a Cluster embeds.
+func NewClusterAccess(brokers Brokers) ClusterAccess { return ClusterAccess{brokers} }
+
+func (a ClusterAccess) clusterBrokers() Brokers { return a.brokers }
+
+// Log returns a partition's log. It uses the known leader, and asks for the leader only after a failure.
+func (lc *LeaderClient) Log(c Cluster, topic string, index int32) Log {
+	return Log{route: leaderRoute{client: lc, cluster: c, topic: topic, index: index, expected: -1}}
+}
+
+// Uncached returns a partition's log that asks for the leader and opens a new connection each time.
+// It is for rare work.
+func Uncached(c Cluster, topic string, index int32) Log {
+	var closed LeaderClient // it keeps no connection
+	closed.Close()
+	return Log{route: leaderRoute{client: &closed, cluster: c, topic: topic, index: index, uncached: true}}
+}
+
+// Sweep closes the connections that have been idle for a while.
+func (lc *LeaderClient) Sweep(now time.Time) { lc.idle.Expire(now.Add(-leaderIdle)) }
+
+// Close closes all connections. Those in use are closed when their work is done.
+func (lc *LeaderClient) Close() { lc.idle.Close() }
+
+// leaderRoute is the Route over Oncegate's own connections.
+type leaderRoute struct {
+	client   *LeaderClient
+	cluster  Cluster
+	topic    string
+	index    int32
+	expected int32 // the broker that the caller expects to be the leader; negative for none
+	uncached bool  // the known leader is not used
+}
+
+func (to leaderRoute) Believing(broker int32) Route {
+	to.expected = broker
+	return to
+}
+
+// Run calls f once more if the known leader was wrong, or if the broker has closed the connection. A new
+// connection then shows whether the leader has stopped.
+func (to leaderRoute) Run(ctx context.Context, f func(*Reader) error) (err error) {
+	brokers := to.cluster.clusterBrokers()
+	addr, known := to.knownLeader(brokers)
+	if !known {
+		addr, err = brokers.FindLeader(to.topic, to.index)
+		if err != nil {
+			return err
+		}
+	}
+	failure := to.runAt(ctx, brokers, addr, f)
+	isClosed := brokers.IsClosed(failure)
+	mayHaveMoved := IsElsewhere(failure) || errors.Is(failure, sarama.ErrUnknownTopicOrPartition) || brokers.IsDialError(failure)
+	if !isClosed && (!known || ctx.Err() != nil || !mayHaveMoved) {
+		return failure
+	}
+	current, err := brokers.FindLeader(to.topic, to.index)
+	if err != nil {
+		return err
+	}
+	if current == addr && !isClosed {
+		return failure
+	}
+	return to.runAt(ctx, brokers, current, f)
+}
+
+// knownLeader returns the leader's address from the last metadata, unless the caller expects another leader.
+func (to leaderRoute) knownLeader(brokers Brokers) (addr string, ok bool) {
+	if to.uncached {
+		return "", false
+	}
+	id, addr, ok := brokers.KnownLeader(to.topic, to.index)
+	if !ok || to.expected >= 0 && to.expected != id {
+		return "", false
+	}
+	return addr, true
+}
+
+// runAt calls f with a connection to addr.
+func (to leaderRoute) runAt(ctx context.Context, brokers Brokers, addr string, f func(*Reader) error) error {
+	conn, err := to.connect(ctx, brokers, addr)
+	if err != nil {
+		brokers.MarkStale(to.topic)
+		return err
+	}
+	broken := false
+	r := &Reader{Topic: to.topic, Index: to.index, Versions: conn.versions}
+	r.Ask = func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		limit := brokers.Timeout()
+		if req.Key() == int16(kmsg.Produce) {
+			limit = ReplicasTimeout
+		}
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		resp, err := brokers.RoundTrip(ctx, conn, req)
+		broken = broken || err != nil || ctx.Err() != nil
+		if err != nil {
+			return nil, fmt.Errorf("broker %s: %w", addr, err)
+		}
+		return resp, nil
+	}
+	err = f(r)
+	if broken {
+		conn.Close()
+		to.client.idle.Drop(addr)
+		brokers.MarkStale(to.topic)
+		return err
+	}
+	conn.versions = r.Versions
+	to.client.idle.Put(addr, conn)
+	return err
+}
+
+// connect returns an idle connection to addr, or a new one.
+func (to leaderRoute) connect(ctx context.Context, brokers Brokers, addr string) (*leaderConn, error) {
+	if conn, ok := to.client.idle.Take(addr); ok {
+		return conn, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, brokers.Timeout())
+	defer cancel()
+	conn, err := brokers.Dial(ctx, addr)
+	if err != nil {
+		return nil, fmt.Errorf("can't reach the leader of %s/%d: %w", to.topic, to.index, err)
+	}
+	return &leaderConn{Conn: conn}, nil
+}

@@ -1,0 +1,100 @@
+package records
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+)
+
+// maxJoined limits the decompressed records of a joined batch, in bytes.
+const maxJoined = 4 << 20
+
+var errNotJoined = errors.New("the batches can't be joined")
+
+// Join returns one batch with the records of several, which must be BatchOK. Each record keeps its
+// timestamp. The result has the stamp of the first batch. It has the codec of the first compressed batch,
+// since some clients compress only what gets smaller. It is built in room, if it fits.
+//
+// Join fails if a broker might refuse the framing of one of the batches. Joining would hide that fault.
+func Join(room []byte, batches [][]byte) ([]byte, error) {
+	first, _ := wire.PeekBatch(batches[0])
+	joined := kmsg.RecordBatch{
+		PartitionLeaderEpoch: first.LeaderEpoch, Magic: 2, Attributes: first.Attributes, FirstTimestamp: first.BaseTimestamp, MaxTimestamp: first.MaxTimestamp,
+		ProducerID: first.ProducerID, ProducerEpoch: first.ProducerEpoch, FirstSequence: first.BaseSequence,
+	}
+	out := append(room[:0], make([]byte, wire.BatchHeaderLen)...)
+	for _, b := range batches {
+		h, _ := wire.PeekBatch(b)
+		if wire.SumBatch(b) != h.CRC || h.BaseOffset != 0 {
+			return nil, errNotJoined
+		}
+		var err error
+		out, err = appendMoved(out, &h, b[wire.BatchHeaderLen:], h.BaseTimestamp-first.BaseTimestamp, joined.NumRecords)
+		if err != nil {
+			return nil, err
+		}
+		if joined.Attributes&7 == 0 {
+			joined.Attributes |= h.Attributes & 7
+		}
+		joined.NumRecords += h.RecordCount
+		joined.MaxTimestamp = max(joined.MaxTimestamp, h.MaxTimestamp)
+	}
+	if codec := kgo.CompressionCodecType(joined.Attributes & 7); codec != 0 {
+		packed, err := compress(out[wire.BatchHeaderLen:], codec)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out[:wire.BatchHeaderLen], packed...)
+	}
+	joined.LastOffsetDelta, joined.Length = joined.NumRecords-1, int32(len(out)-12)
+	joined.AppendTo(out[:0])
+	wire.SealBatch(out)
+	return out, nil
+}
+
+// appendMoved appends the records of a batch, with their timestamps and offsets counted from an earlier base.
+func appendMoved(out []byte, h *wire.BatchHeader, raw []byte, time int64, offset int32) (_ []byte, err error) {
+	if codec := kgo.CompressionCodecType(h.Attributes & 7); codec != 0 {
+		inflating <- struct{}{}
+		defer func() { <-inflating }()
+		raw, err = inflate(raw, codec)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if len(out)+len(raw) > maxJoined {
+		return nil, errNotJoined
+	}
+	var head [1 + 2*binary.MaxVarintLen64]byte
+	for i := range int64(h.RecordCount) {
+		length, n := varint(raw)
+		if n <= 0 || length < minRecord-1 || length > int64(len(raw)-n) {
+			return nil, errNotJoined
+		}
+		r := raw[n : n+int(length)]
+		raw = raw[n+int(length):]
+		delta, n := varint(r[1:])
+		if n <= 0 {
+			return nil, errNotJoined
+		}
+		index, m := varint(r[1+n:])
+		if m <= 0 || index != i {
+			return nil, errNotJoined
+		}
+		moved := append(head[:0], r[0]) // the attributes
+		moved = binary.AppendVarint(moved, delta+time)
+		moved = binary.AppendVarint(moved, int64(offset)+i)
+		content := r[1+n+m:]
+		out = binary.AppendVarint(out, int64(len(moved)+len(content)))
+		out = append(out, moved...)
+		out = append(out, content...)
+	}
+	if len(raw) > 0 {
+		return nil, errNotJoined
+	}
+	return out, nil
+}

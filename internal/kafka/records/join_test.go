@@ -1,0 +1,54 @@
+package records
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/test/batches"
+)
+
+func batchAt(first int64, records ...kmsg.Record) []byte {
+	h := kmsg.RecordBatch{ProducerID: 7, FirstSequence: 3, FirstTimestamp: first, MaxTimestamp: first}
+	for _, r := range records {
+		h.MaxTimestamp = max(h.MaxTimestamp, first+r.TimestampDelta64)
+	}
+	return batches.Of(h, records...)
+}
+
+// The result is the batch that a client would have made of all records, also with missing timestamps.
+func TestJoin(t *testing.T) {
+	t.Parallel()
+	record := func(value string, delta int64) kmsg.Record {
+		return kmsg.Record{Value: []byte(value), TimestampDelta64: delta, Headers: []kmsg.Header{{Key: "id", Value: []byte(value)}}}
+	}
+	const now = 1_800_000_000_000
+	got, err := Join(nil, [][]byte{batchAt(now, record("a", 0), record("b", 5)), batchAt(-1, record("c", 0)), batchAt(now+900, record("d", 0))})
+	if want := batchAt(now, record("a", 0), record("b", 5), record("c", -1-now), record("d", 900)); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("got %x and %v, want %x", got, err, want)
+	}
+}
+
+// Join must not mend what a broker would refuse.
+func TestJoinRefusesDamage(t *testing.T) {
+	t.Parallel()
+	one := batches.Records(kmsg.Record{Value: []byte("a")})
+	flipped := batchAt(0, kmsg.Record{Value: []byte("a")})
+	flipped[len(flipped)-2] ^= 1
+	for name, bad := range map[string][]byte{
+		"a wrong checksum":       flipped,
+		"a wrong offset":         batches.Encode(batches.Plain(), 2, bytes.Repeat(one, 2)),
+		"fewer records":          batches.Encode(batches.Plain(), 2, one),
+		"bytes behind a record":  batches.Encode(batches.Plain(), 1, append(bytes.Clone(one), 0)),
+		"a record that is short": batches.Encode(batches.Plain(), 1, one[:len(one)-1]),
+	} {
+		if _, problem := wire.PeekBatch(bad); problem != wire.BatchOK {
+			t.Fatalf("%s: the header is %v", name, problem)
+		}
+		if _, err := Join(nil, [][]byte{batchAt(0, kmsg.Record{}), bad}); err == nil {
+			t.Errorf("%s is joined", name)
+		}
+	}
+}

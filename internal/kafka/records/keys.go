@@ -1,0 +1,259 @@
+package records
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding"
+	"encoding/binary"
+	"hash"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
+)
+
+// Identity says what makes the records of a topic unique.
+type Identity struct {
+	By       By
+	Header   string             // for ByHeader: its exact name
+	Parts    string             // for ByParts: the canonical text
+	Compare  string             // the canonical text of the parts in which a conflict differs; "" for record key and value
+	Exact    bool               // conflicts are refused; see keys.Record.Fine
+	Registry *identity.Registry // for parts that read Avro
+	Topic    string             // its name tells the registry where to look for a schema
+	// OnCompacted applies the identity on a compacted topic too, whatever its parts are.
+	OnCompacted bool
+	// Deliveries are further headers that mark a new delivery. Such headers are part of the id.
+	Deliveries match.Deliveries
+	// Scope identifies the topic. It must change when the topic is created again.
+	Scope string
+	// Sequences gives an id to records that have none, if their client has a producer id. That id is made
+	// from the producer id and the sequence.
+	Sequences bool
+	Partition int32 // for Sequences: each partition has separate sequence numbers
+	// Shared is set if other Oncegates share the ids. Then no Oncegate knows all ids of a slot, and the log
+	// does not show which of several equal records it holds. So Sequences recognises such records only in a
+	// batch with the same first and last sequence, as a broker does.
+	Shared bool
+}
+
+// EnforceCompacted follows the text of the parts in a rule that sets Identity.OnCompacted.
+const EnforceCompacted = " compacted=enforce"
+
+// By says which part of a record is its id.
+type By uint8
+
+const (
+	ByHeader  By = iota // a header with a value that is not empty
+	ByKey               // record key and value, if the record key is not empty
+	ByContent           // record key and value
+	ByParts             // any other identity
+	ByNothing           // no record has an id
+)
+
+// Keyed is what ReadKeys finds in a batch.
+type Keyed struct {
+	Records  []keys.Record
+	Declared int       // how many have an id
+	Lacking  []Lacking // the others, in their order
+	// Compared are the parts of Identity.Compare that at least one record has.
+	Compared identity.PartSet
+}
+
+// Lacking is a record without an id.
+type Lacking struct {
+	Record    int // index in the batch
+	Tombstone bool
+	identity.Lack
+}
+
+// Keys is like ReadKeys, for an identity that needs no registry. It returns the ids of the batch's
+// records, and how many records have an id under the identity.
+func (b *Batch) Keys(id *Identity) (all []keys.Record, declared int) {
+	got, err := b.ReadKeys(context.Background(), id)
+	if err != nil {
+		panic(err)
+	}
+	return got.Records, got.Declared
+}
+
+// ReadKeys returns the ids of the batch's records. An error is temporary: the registry did not answer.
+// After an error, b may only be released, unless ctx had ended before.
+func (b *Batch) ReadKeys(ctx context.Context, id *Identity) (Keyed, error) {
+	src, err := newSource(id)
+	if err != nil {
+		return Keyed{}, err
+	}
+	defer src.release()
+	name, hasContent := id.Header, id.HasContent()
+	if id.By == ByParts {
+		name = src.parts.String()
+	}
+	d := newDigester(append(binary.AppendUvarint([]byte{byte(id.By)}, uint64(len(name))), name+id.Scope...))
+	all := make([]keys.Record, len(b.records))
+	var lacking []Lacking
+	var withoutID []int
+	var compared identity.PartSet
+	headers := headerScan{id: id}
+	for i := 0; i < len(b.records); i++ {
+		r := &b.records[i]
+		headers.read(r)
+		what, found, err := src.read(b, r, &headers)
+		if err != nil {
+			headers = headerScan{id: id, counters: headers.counters} // it refers to the records
+			d.parts = nil
+			if err := src.awaitSchema(ctx, b, err); err != nil {
+				return Keyed{}, err
+			}
+			i-- // read the record again
+			continue
+		}
+		if found {
+			all[i].Key = d.key(r, headers.marks, what, !hasContent && r.tombstone)
+			all[i].Mark = all[i].Key[0]
+			if !hasContent && r.headers >= 0 {
+				all[i].Sum, all[i].Fine = src.digestContent(r)
+				compared |= src.compared.Found
+			}
+			continue
+		}
+		lacking = append(lacking, Lacking{i, r.tombstone, src.lack})
+		all[i].Mark = d.sum(ofContent, r.content)[0]
+		if id.Sequences && b.header.ProducerID >= 0 {
+			withoutID = append(withoutID, i)
+		}
+	}
+	b.noCounters = !headers.counters
+	equal := make(map[uint64]int)
+	if id.Shared {
+		for _, i := range withoutID {
+			equal[all[i].Mark]++
+		}
+	}
+	for _, i := range withoutID {
+		var stamp [8 + 2 + 4 + 4 + 4 + 4]byte
+		binary.BigEndian.PutUint64(stamp[:], uint64(b.header.ProducerID))
+		binary.BigEndian.PutUint16(stamp[8:], uint16(b.header.ProducerEpoch))
+		binary.BigEndian.PutUint32(stamp[10:], uint32(sequence.Add(b.header.BaseSequence, int32(i))))
+		binary.BigEndian.PutUint32(stamp[14:], uint32(id.Partition))
+		if equal[all[i].Mark] > 1 {
+			binary.BigEndian.PutUint32(stamp[18:], uint32(b.header.BaseSequence))
+			binary.BigEndian.PutUint32(stamp[22:], uint32(len(all)))
+		}
+		all[i].Key = d.sum(ofSequence, stamp[:], b.records[i].content)
+	}
+	return Keyed{all, len(all) - len(lacking), lacking, compared}, nil
+}
+
+// Values returns two digests for each record: Key is a digest of its record key, and Sum covers its value.
+// They are good enough for counting, but not for skipping a record. scope is as in Identity.
+func (b *Batch) Values(scope string) []keys.Record {
+	all, topic := make([]keys.Record, len(b.records)), xxhash.Sum64String(scope)
+	for i := range b.records {
+		r := &b.records[i]
+		if both, ok := r.keyAndValue(ByKey); ok {
+			all[i] = keys.Record{Key: keys.Key{xxhash.Sum64(r.key()) ^ topic, topic}, Sum: uint16(xxhash.Sum64(both))}
+		}
+	}
+	return all
+}
+
+// keyAndValue returns the bytes that make a record unique by its record key or content. ok is false if it
+// has none.
+func (r *record) keyAndValue(by By) (what []byte, ok bool) {
+	if r.headers < 0 || by == ByKey && len(r.key()) == 0 {
+		return nil, false
+	}
+	return r.content[:r.headers], true // with their lengths, so that they can't be confused
+}
+
+// digester makes digests for one topic. It uses SHA-256, so that nobody can craft a record with the digest
+// of somebody else's. The later of the two would be skipped.
+type digester struct {
+	scope [sha256.Size]byte
+	hash  openHash
+	buf   []byte
+	parts []byte
+}
+
+// openHash is a hash whose internal state can be read.
+type openHash interface {
+	hash.Hash
+	encoding.BinaryAppender
+}
+
+func newDigester(scope []byte) digester {
+	return digester{scope: sha256.Sum256(scope), hash: sha256.New().(openHash), buf: make([]byte, 0, 2*sha256.BlockSize)}
+}
+
+// kind is a prefix that gives different kinds of input different digests.
+type kind byte
+
+const (
+	ofIdentity kind = iota
+	ofSequence
+	ofContent
+	ofDelivery
+	ofTombstone
+)
+
+// key returns the digest of a record's id. what holds the bytes of the id, and marks the headers of a new
+// delivery. A tombstone and a new delivery have the id of an earlier record, but they are not repeats. So
+// they get other digests. tombstone is false if what includes the value, since the digest then differs anyway.
+func (d *digester) key(r *record, marks []header, what []byte, tombstone bool) keys.Key {
+	d.parts = d.parts[:0]
+	of := ofDelivery
+	switch {
+	case tombstone:
+		of, d.parts = ofTombstone, appendField(d.parts, r.key()) // each record key needs a separate digest
+	case len(marks) == 0:
+		return d.sum(ofIdentity, what)
+	}
+	d.parts = appendField(d.parts, what)
+	for _, h := range marks {
+		d.parts = appendField(appendField(d.parts, h.name), h.value)
+	}
+	return d.sum(of, d.parts)
+}
+
+// appendField appends a field with its length, so that different lists never give the same bytes.
+func appendField(to, field []byte) []byte {
+	return append(binary.AppendUvarint(to, uint64(len(field))), field...)
+}
+
+func (d *digester) sum(of kind, parts ...[]byte) keys.Key {
+	d.buf = append(append(d.buf[:0], d.scope[:]...), byte(of))
+	for i, p := range parts {
+		if len(p) > maxCopied {
+			return d.sumInPlace(parts[i:])
+		}
+		d.buf = append(d.buf, p...)
+	}
+	// sha256.Sum256 spends a third of its time on copies for the padding. So the padding is added here
+	// (FIPS 180-4, 5.1.1). The digest is then the hash's marshalled state, after a tag of four bytes.
+	var zeros [sha256.BlockSize]byte
+	size := len(d.buf)
+	d.buf = append(append(d.buf, 0x80), zeros[:(sha256.BlockSize-9-size)&(sha256.BlockSize-1)]...)
+	d.buf = binary.BigEndian.AppendUint64(d.buf, 8*uint64(size))
+	d.hash.Reset()
+	d.hash.Write(d.buf)
+	d.buf, _ = d.hash.AppendBinary(d.buf[:0]) // it never fails
+	return keys.Key{binary.BigEndian.Uint64(d.buf[4:]), binary.BigEndian.Uint64(d.buf[12:])}
+}
+
+// maxCopied is the size of the largest input that sum copies, in bytes.
+const maxCopied = 16 << 10
+
+// sumInPlace returns the digest of d.buf and of the parts that follow it.
+func (d *digester) sumInPlace(parts [][]byte) keys.Key {
+	d.hash.Reset()
+	d.hash.Write(d.buf)
+	for _, p := range parts {
+		d.hash.Write(p)
+	}
+	d.buf = d.hash.Sum(d.buf[:0])
+	return keys.Key{binary.BigEndian.Uint64(d.buf), binary.BigEndian.Uint64(d.buf[8:])}
+}

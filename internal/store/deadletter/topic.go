@@ -1,0 +1,195 @@
+package deadletter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+)
+
+// Dialer connects to brokers with Oncegate's own TLS and login. An *upstream.Dialer is one.
+type Dialer interface {
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+	Ask(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error)
+	Authenticates() bool
+	Mechanisms(ctx context.Context, addr string) []string
+}
+
+// Kafka says how to reach a cluster.
+type Kafka struct {
+	Brokers []string // bootstrap addresses
+	Dialer  Dialer
+}
+
+// Problem is a reason why a topic can't take dead letters, or not all of them.
+type Problem struct {
+	What, Remedy string
+	Fatal        bool // no dead letter can be written
+}
+
+func (p *Problem) Error() string { return p.What + "; " + p.Remedy }
+
+// Check returns the problems of topic as the dead-letter topic of sources. It changes nothing in
+// the cluster. An error means that the brokers could not be reached, or did not respond.
+func (k Kafka) Check(ctx context.Context, topic string, sources ...string) ([]Problem, error) {
+	t, err := k.describe(ctx, topic, false)
+	if p, ok := errors.AsType[*Problem](err); ok {
+		return []Problem{*p}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if p := t.problem(); p != nil {
+		return []Problem{*p}, nil
+	}
+	for _, source := range sources {
+		from, err := k.describe(ctx, source, false)
+		if err != nil {
+			return nil, err
+		}
+		if from.maxBytes > 0 && t.maxBytes < from.maxBytes+Headroom {
+			return []Problem{{
+				What:   fmt.Sprintf("the largest messages of %s don't fit into the dead-letter topic %s, so their repeats get retriable errors", source, topic),
+				Remedy: fmt.Sprintf("set max.message.bytes=%d on %s", from.maxBytes+Headroom, topic),
+			}}, nil
+		}
+	}
+	return nil, nil
+}
+
+// topicInfo is what the brokers report about a topic.
+type topicInfo struct {
+	name       string
+	missing    bool
+	creates    string // if it is missing: auto.create.topics.enable, "" if it is not known
+	forbidden  bool   // Oncegate's user may not write to it
+	policy     string // cleanup.policy, "" if it is not known
+	maxBytes   int    // max.message.bytes, 0 if it is not known
+	partitions int
+}
+
+// problem returns the worst problem of a dead-letter topic, or nil if it has none.
+func (t *topicInfo) problem() *Problem {
+	p := Problem{What: "the dead-letter topic " + t.name}
+	switch {
+	case t.forbidden:
+		p = Problem{"Oncegate's user may not write to " + p.What, "give it WRITE and DESCRIBE_CONFIGS on the topic", true}
+	case t.missing && t.creates == "false":
+		p = Problem{p.What + " does not exist, and Kafka does not create it", "create it", true}
+	case t.missing:
+		p = Problem{p.What + " does not exist; Oncegate will ask Kafka to create it, with the brokers' defaults", "create it, with a retention that leaves you time to notice a wrong rule", false}
+	case strings.Contains(t.policy, "compact"):
+		p = Problem{p.What + " is compacted, so Kafka would delete dead letters that share a record key", "set cleanup.policy=delete on it", true}
+	case t.policy == "":
+		p = Problem{"Kafka does not tell whether " + p.What + " is compacted; if it is, dead letters are lost", "give Oncegate's user DESCRIBE_CONFIGS on the topic", false}
+	default:
+		return nil
+	}
+	return &p
+}
+
+var errNoLogin = &Problem{
+	What:   "Kafka asks for a login, and Oncegate has no user of its own to write dead letters with",
+	Remedy: "set UPSTREAM_SASL_MECHANISM, or remove dead-letter= from the rule",
+	Fatal:  true,
+}
+
+// describe returns a topic's details from the first broker that responds. If create is set, the
+// broker may create the topic, as it would for any producer.
+func (k Kafka) describe(ctx context.Context, topic string, create bool) (t topicInfo, err error) {
+	for _, addr := range k.Brokers {
+		t, err = k.describeAt(ctx, addr, topic, create)
+		if err == nil {
+			return t, nil
+		}
+		if !k.Dialer.Authenticates() && len(k.Dialer.Mechanisms(ctx, addr)) > 0 {
+			return t, errNoLogin
+		}
+	}
+	return t, err
+}
+
+func (k Kafka) describeAt(ctx context.Context, addr, topic string, create bool) (topicInfo, error) {
+	t := topicInfo{name: topic}
+	conn, err := k.Dialer.Dial(ctx, addr)
+	if err != nil {
+		return t, err
+	}
+	defer conn.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Version = 8
+	req.AllowAutoTopicCreation = create
+	req.IncludeTopicAuthorizedOperations = true
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	raw, err := k.Dialer.Ask(ctx, conn, req)
+	if err != nil {
+		return t, fmt.Errorf("broker %s: %w", addr, err)
+	}
+	resp := raw.(*kmsg.MetadataResponse)
+	if len(resp.Topics) != 1 || len(resp.Brokers) == 0 {
+		return t, fmt.Errorf("broker %s does not describe the topic %s", addr, topic)
+	}
+	switch code := resp.Topics[0].ErrorCode; code {
+	case wire.None:
+	case wire.TopicAuthorizationFailed:
+		t.forbidden = true
+		return t, nil
+	case wire.UnknownTopicOrPartition, wire.LeaderNotAvailable:
+		t.missing = true
+		t.creates = k.autoCreates(ctx, resp.Brokers[0])
+		return t, nil
+	default:
+		return t, fmt.Errorf("topic %s: %w", topic, kafkaerr.FromCode(code))
+	}
+	t.partitions = len(resp.Topics[0].Partitions)
+	t.forbidden = lacksWrite(resp.Topics[0].AuthorizedOperations)
+	settings, err := k.settings(ctx, conn, kmsg.ConfigResourceTypeTopic, topic, "cleanup.policy", "max.message.bytes")
+	t.policy = settings["cleanup.policy"]
+	t.maxBytes, _ = strconv.Atoi(settings["max.message.bytes"])
+	return t, err
+}
+
+// lacksWrite reports whether a list of rights lacks WRITE. A user who gets a list may describe the
+// topic, so a list without DESCRIBE carries no information.
+func lacksWrite(rights int32) bool {
+	return rights > 0 && rights&(1<<kmsg.ACLOperationDescribe) != 0 && rights&(1<<kmsg.ACLOperationWrite) == 0
+}
+
+// autoCreates returns a broker's auto.create.topics.enable, "" if it does not tell.
+func (k Kafka) autoCreates(ctx context.Context, b kmsg.MetadataResponseBroker) string {
+	const name = "auto.create.topics.enable"
+	conn, err := k.Dialer.Dial(ctx, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+	if err != nil {
+		return ""
+	}
+	defer conn.Close()
+	settings, _ := k.settings(ctx, conn, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.NodeID)), name)
+	return settings[name]
+}
+
+// settings returns some settings of a topic or a broker, as far as the user may see them.
+func (k Kafka) settings(ctx context.Context, conn net.Conn, of kmsg.ConfigResourceType, name string, wanted ...string) (map[string]string, error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Version = 1
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: of, ResourceName: name, ConfigNames: wanted}}
+	resp, err := k.Dialer.Ask(ctx, conn, req)
+	if err != nil {
+		return nil, fmt.Errorf("the settings of %s: %w", name, err)
+	}
+	all := make(map[string]string)
+	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
+		for _, one := range r.Configs {
+			if one.Value != nil {
+				all[one.Name] = *one.Value
+			}
+		}
+	}
+	return all, nil
+}

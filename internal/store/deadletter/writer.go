@@ -1,0 +1,251 @@
+package deadletter
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"sync"
+	"time"
+
+	"github.com/IBM/sarama"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/report/counts"
+)
+
+// retryBackoff is the time between a failure and the next attempt to reach a topic.
+const retryBackoff = time.Second
+
+// Writer writes letters to their topics. It connects when the first letter arrives. It is safe for concurrent use.
+type Writer struct {
+	kafka   Kafka
+	counts  *counts.Letters
+	log     *zap.Logger
+	life    context.Context
+	end     context.CancelFunc
+	rooms   rooms
+	running sync.WaitGroup
+	topics  sync.Map // a *topicWriter by its topic's name
+}
+
+// topicWriter holds the state of one dead-letter topic.
+type topicWriter struct {
+	mu         sync.Mutex
+	current    *lease // nil if there is none
+	failedAt   time.Time
+	failure    error  // of the last attempt to get a lease
+	lastLogged string // the last result that was logged
+}
+
+// lease is a producer with a count of its users.
+type lease struct {
+	*Producer
+	users sync.WaitGroup
+}
+
+// NewWriter returns a writer. The caller must close it.
+func NewWriter(k Kafka, counted *counts.Letters, log *zap.Logger) *Writer {
+	w := &Writer{kafka: k, counts: counted, log: log, rooms: newRooms()}
+	w.life, w.end = context.WithCancel(context.Background())
+	return w
+}
+
+// Close fails the letters in flight, and closes the connections. Post must not be called
+// afterwards.
+func (w *Writer) Close() {
+	w.end()
+	w.running.Wait()
+	for _, box := range w.topics.Range {
+		if l := box.(*topicWriter).current; l != nil {
+			l.Close()
+		}
+	}
+}
+
+// Delivery is the result of one call of Post.
+type Delivery struct {
+	Done chan struct{} // is closed when Err is known
+	Err  error         // nil if Kafka has stored all
+}
+
+// Letters calls yield for some letters of one partition, from the index first on, until yield returns
+// false. A letter is valid only during that call.
+type Letters func(first int, yield func(*Letter) bool) error
+
+// Post starts to write letters. It reads them several times, and keeps none of their bytes. If that
+// fails at first, it writes none. Many letters are written in parts, and Post waits for all parts but
+// the last.
+func (w *Writer) Post(ctx context.Context, topic string, letters Letters) *Delivery {
+	parts, err := divide(letters)
+	for i := 0; i < len(parts) && err == nil; i++ {
+		var d *Delivery
+		d, err = w.post(ctx, topic, letters, parts[i])
+		if err != nil {
+			break
+		}
+		if i == len(parts)-1 {
+			return d
+		}
+		select {
+		case <-d.Done:
+			err = d.Err
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	d := &Delivery{Done: make(chan struct{}), Err: err}
+	close(d.Done)
+	return d
+}
+
+// post waits for the memory of a part, and starts to write it.
+func (w *Writer) post(ctx context.Context, topic string, letters Letters, p part) (*Delivery, error) {
+	leave, err := w.rooms.enter(ctx, p.bytes)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]Message, 0, p.count)
+	err = letters(p.first, func(l *Letter) bool {
+		// The letters of one partition keep their order, because they get the same Partition. deliver maps
+		// that number to an existing partition.
+		all = append(all, Message{l.wrap(), int32(crc32.ChecksumIEEE([]byte(l.Topic))>>2) + l.Partition&(1<<30-1)})
+		return len(all) < p.count
+	})
+	if err != nil {
+		leave()
+		return nil, err
+	}
+	d := &Delivery{Done: make(chan struct{})}
+	w.running.Go(func() {
+		defer close(d.Done)
+		defer leave()
+		d.Err = w.write(topic, all)
+	})
+	return d, nil
+}
+
+// write returns when Kafka has stored all messages, or when that has failed.
+func (w *Writer) write(topic string, all []Message) error {
+	found, _ := w.topics.LoadOrStore(topic, new(topicWriter))
+	box := found.(*topicWriter)
+	l, err := w.take(box, topic)
+	if err == nil {
+		err = l.deliver(all)
+		l.users.Done()
+	}
+	switch {
+	case err == nil:
+		if len(all) > 0 {
+			first, _ := Unwrap(all[0].Record)
+			w.counts.AddWritten(counts.LetterSource{RuleTopic: counts.RuleTopic{Rule: first.Rule, Topic: first.Topic}, DeadLetter: topic}, len(all))
+		}
+		w.logResult(box, topic, nil)
+		return nil
+	case isTooLarge(err):
+		err = &Problem{What: "a message is too large for the dead-letter topic " + topic, Remedy: "raise its max.message.bytes"}
+	case l != nil && !isMessageError(err): // other letters can still use the producer
+		w.retire(box, l)
+	}
+	w.counts.Failed.Add(uint64(len(all)))
+	w.logResult(box, topic, err)
+	return err
+}
+
+func (l *lease) deliver(all []Message) error {
+	for i := range all {
+		all[i].Partition %= int32(l.topic.partitions)
+	}
+	err := l.Send(all)
+	if errors.Is(err, sarama.ErrInvalidTimestamp) { // the topic limits timestamps; a header keeps the original one
+		for i := range all {
+			all[i].Timestamp = -1
+		}
+		err = l.Send(all)
+	}
+	return err
+}
+
+// take returns the producer of a topic, and counts the caller as one of its users.
+func (w *Writer) take(box *topicWriter, topic string) (*lease, error) {
+	start := time.Now()
+	box.mu.Lock()
+	defer box.mu.Unlock()
+	if box.current == nil && box.failure != nil && box.failedAt.After(start) { // the caller has already waited for that attempt
+		return nil, box.failure
+	}
+	if box.current == nil {
+		w.sleep(time.Until(box.failedAt.Add(retryBackoff)))
+		box.current, box.failure = w.open(topic)
+	}
+	if box.failure != nil {
+		box.failedAt = time.Now()
+		return nil, box.failure
+	}
+	box.current.users.Add(1)
+	return box.current, nil
+}
+
+// open checks a topic, and returns a producer if the topic can take dead letters.
+func (w *Writer) open(topic string) (*lease, error) {
+	t, err := w.kafka.describe(w.life, topic, true)
+	for range 10 { // a new topic takes a moment
+		if err != nil || !t.missing || t.creates == "false" {
+			break
+		}
+		w.sleep(100 * time.Millisecond)
+		t, err = w.kafka.describe(w.life, topic, true)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if t.missing {
+		t.creates = "false"
+	}
+	if p := t.problem(); p != nil && p.Fatal {
+		return nil, p
+	}
+	if t.partitions == 0 {
+		return nil, fmt.Errorf("the dead-letter topic %s has no partition", topic)
+	}
+	return &lease{Producer: w.kafka.producer(w.life, t, false)}, nil
+}
+
+// retire discards a producer that has failed. Its topic may have changed, and sarama would keep
+// failing for ten seconds.
+func (w *Writer) retire(box *topicWriter, l *lease) {
+	box.mu.Lock()
+	defer box.mu.Unlock()
+	if box.current != l {
+		return
+	}
+	box.current = nil
+	box.failedAt = time.Now()
+	w.running.Go(func() {
+		l.users.Wait()
+		l.Close()
+	})
+}
+
+func (w *Writer) sleep(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-w.life.Done():
+	}
+}
+
+// logResult logs the result of a write, unless the previous write had the same result.
+func (w *Writer) logResult(box *topicWriter, topic string, err error) {
+	box.mu.Lock()
+	defer box.mu.Unlock()
+	result := fmt.Sprint(err)
+	if result == box.lastLogged || w.life.Err() != nil {
+		return
+	}
+	box.lastLogged = result
+	if err != nil {
+		w.log.Error("can't write to a dead-letter topic; batches with repeats get a retriable error", zap.String("dead_letter", topic), zap.Error(err))
+		return
+	}
+	w.log.Info("messages that a rule leaves out are kept in its dead-letter topic; 'oncegate restore' puts them back", zap.String("dead_letter", topic))
+}

@@ -1,0 +1,148 @@
+// Package journal keeps two things on disk that must outlive the process: batches whose acknowledgement may
+// not have reached their clients, and the ids of records (see Keys).
+//
+// Batches without a producer id are read from the socket into a memory-mapped file. So they outlive the
+// process without an extra write. Each has a Note, which names its client, its producer id and its sequence.
+// The next process uses the same file. The kernel writes the file to the disk whenever it chooses, so the
+// file is valid only until the machine stops.
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/kafka/frame"
+)
+
+// Config holds the settings of a journal.
+type Config struct {
+	Dir string // created if it does not exist
+	// Size is how many bytes of batches the file can hold.
+	Size int64
+	// Fsync makes Keys survive a crash of the machine, not only of the process.
+	Fsync bool
+	// Window is how long Keys remembers a stored id whose topic it doesn't know; 0 means forever.
+	Window time.Duration
+	Log    *zap.Logger
+}
+
+// Journal is a file for what this process has in flight. It is safe for concurrent use.
+type Journal struct {
+	cfg    Config
+	lock   *os.File
+	memory memory
+	head   *header
+	// Left holds the batches that an earlier process has left, oldest first.
+	Left []*Note
+
+	mu    sync.Mutex
+	notes []*Note // unused ones
+	order uint64  // of the last note
+
+	errors  atomic.Uint64
+	failing atomic.Bool
+}
+
+// Open opens the file in a directory, or makes it. It fails if another process uses the directory,
+// or a newer Oncegate has written to it.
+func Open(cfg Config) (*Journal, error) {
+	if err := checkFormats(cfg.Dir); err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
+		return nil, err
+	}
+	lock, err := lockDir(cfg.Dir, inflight) // lock the file itself: a separate lock file could be removed
+	if err != nil {
+		return nil, err
+	}
+	j := &Journal{cfg: cfg, lock: lock}
+	if err := j.open(); err != nil {
+		j.memory.file.Close()
+		return nil, errors.Join(err, lock.Close())
+	}
+	reportFirst(cfg.Dir, cfg.Log)
+	if room, err := roomFor(j.memory.file); err == nil && room < int64(len(j.memory.all)) {
+		cfg.Log.Warn("STATE_DIR is too small for all that can be in flight; give it more room, or lower MEMORY_BUDGET_BYTES",
+			zap.String("STATE_DIR", cfg.Dir), zap.Int64("has_bytes", room), zap.Int("needs_bytes", len(j.memory.all)))
+	}
+	return j, nil
+}
+
+// Pending returns the number of batches that are noted.
+func (j *Journal) Pending() int64 {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return int64(j.head.used) - int64(len(j.notes))
+}
+
+// Seed returns the secret for the digests of records.
+func (j *Journal) Seed() uint64 { return j.head.seed }
+
+// Size returns the journal's size on disk, in bytes.
+func (j *Journal) Size() int64 {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.memory.mu.Lock()
+	defer j.memory.mu.Unlock()
+	return int64(noteAt(j.head.used) + j.memory.room - noteAt(j.head.maxNotes))
+}
+
+// Errors returns how often the file had no room, or could not be changed.
+func (j *Journal) Errors() uint64 { return j.errors.Load() }
+
+// report logs when the journal begins to fail, and when it works again.
+func (j *Journal) report(err error) {
+	failing := err != nil
+	if failing {
+		j.errors.Add(1)
+	}
+	if j.failing.Load() == failing || j.failing.Swap(failing) == failing {
+		return
+	}
+	if failing {
+		j.cfg.Log.Error("the journal can't be written: if Oncegate restarts now, it may store retries again", zap.String("STATE_DIR", j.cfg.Dir), zap.Error(err))
+	} else {
+		j.cfg.Log.Info("the journal can be written again", zap.String("STATE_DIR", j.cfg.Dir))
+	}
+}
+
+// Chunk returns a chunk of the file to read requests into, with one reference. It returns nil if
+// there is no room.
+func (j *Journal) Chunk(size int) *frame.Chunk {
+	c, _ := j.memory.chunk(roundUp(size, frame.MinChunk)) // Sent reports it if a batch finds no room
+	return c
+}
+
+// position returns where part begins in all, −1 if it is somewhere else.
+func position(all, part []byte) int {
+	at := uintptr(unsafe.Pointer(unsafe.SliceData(part))) - uintptr(unsafe.Pointer(unsafe.SliceData(all)))
+	if at >= uintptr(len(all)) {
+		return -1
+	}
+	return int(at)
+}
+
+// Trim releases the memory that was not used since the last call.
+func (j *Journal) Trim() {
+	if err := j.memory.trim(); err != nil {
+		j.report(err)
+	}
+}
+
+// Close unlocks the directory, and erases what the next process doesn't need. Notes and chunks must not be
+// used afterwards.
+func (j *Journal) Close() error {
+	if err := errors.Join(j.memory.close(), j.lock.Close()); err != nil {
+		return fmt.Errorf("closing the journal in %s: %w", filepath.Clean(j.cfg.Dir), err)
+	}
+	return nil
+}

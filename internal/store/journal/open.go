@@ -1,0 +1,159 @@
+package journal
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
+	"unsafe"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+)
+
+// inflight is the name of the file.
+const inflight = "inflight"
+
+// open reuses the file if an earlier process has left notes in it. Otherwise it creates a new one.
+func (j *Journal) open() error {
+	file, err := os.OpenFile(filepath.Join(j.cfg.Dir, inflight), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return err
+	}
+	j.memory.file, j.memory.onRelease = file, j.memory.takeBack
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	// The file may be shorter than it was made: its process may have been killed in memory.cut.
+	maxNotes := max(stepNotes, uint64(j.cfg.Size/bytesPerNote))
+	size := roundUp(noteAt(maxNotes), frame.MinChunk) + int(j.cfg.Size)
+	all, err := mapFile(file, max(size, int(info.Size())))
+	if err != nil {
+		return err
+	}
+	runtime.AddCleanup(j, func(all []byte) { _ = syscall.Munmap(all) }, all) // every chunk points to j
+	j.memory.all, j.head = all, (*header)(unsafe.Pointer(unsafe.SliceData(all)))
+	if info.Size() >= headerBytes && j.head.magic.Load() != 0 {
+		if j.head.magic.Load() == magic && j.head.version != version {
+			return errVersion{j.head.version, version}
+		}
+		left, ok := j.read(uint64(info.Size()))
+		switch {
+		case ok && len(left) == 0:
+		case bootID() == "":
+			j.cfg.Log.Warn("the journal is not used, since Oncegate can't tell whether the machine was restarted")
+		case j.head.magic.Load() == magic && j.head.boot != boot():
+			// The file on disk may not show that clients got their successes. Their next equal messages would then be
+			// mistaken for retries. Damage may have the same effect.
+			j.cfg.Log.Info("the journal is not used, since the machine was restarted after it was written")
+		case !ok:
+			j.cfg.Log.Error("the journal is damaged, so it is not used: retries of earlier batches are stored again", zap.String("file", file.Name()))
+		default:
+			return j.adopt(left)
+		}
+	}
+	j.memory.all = all[:size]
+	return j.begin(maxNotes, size-int(j.cfg.Size))
+}
+
+// bytesPerNote is how many bytes of batches a file has for each note.
+const bytesPerNote = 4 << 10
+
+// begin makes a new file for maxNotes notes, whose data begins at from. It is valid only once it has
+// its magic.
+func (j *Journal) begin(maxNotes uint64, from int) error {
+	m := &j.memory
+	if err := m.file.Truncate(0); err != nil {
+		return err
+	}
+	m.room = min(len(m.all), from+stepBytes) // a full disk is found at once
+	if err := fill(m.file, 0, headerBytes); err != nil {
+		return err
+	}
+	if err := cmp.Or(fill(m.file, from, m.room), m.file.Truncate(int64(len(m.all)))); err != nil {
+		return err
+	}
+	j.notes, m.free = nil, []span{{from, len(m.all)}}
+	j.head.version, j.head.maxNotes, j.head.seed, j.head.boot = version, maxNotes, rand.Uint64(), boot()
+	j.head.magic.Store(magic)
+	return nil
+}
+
+func boot() uint32 { return checksum([]byte(bootID())) }
+
+// read returns the notes that an earlier process has left in a file of this size, in the order of
+// their data. ok is false if the file is damaged.
+func (j *Journal) read(size uint64) (left []*Note, ok bool) {
+	head := j.head
+	if head.magic.Load() != magic || head.used > head.maxNotes || head.maxNotes > (size-headerBytes)/uint64(noteBytes) {
+		return nil, false
+	}
+	for i := range head.used {
+		if n := j.note(i); n.state.Load() == stateFree {
+			j.notes = append(j.notes, n)
+		} else {
+			left = append(left, n)
+		}
+	}
+	slices.SortFunc(left, func(a, b *Note) int { return cmp.Compare(a.data, b.data) })
+	at := uint64(noteAt(head.maxNotes))
+	for _, n := range left {
+		if n.sum != n.checksum() || n.data < at || n.data > size || n.length > size-n.data || !n.hasValidData() {
+			return nil, false
+		}
+		at = n.data + n.length
+	}
+	return left, true
+}
+
+// hasValidData reports whether a note has a valid state, and its data has the right checksum.
+func (n *Note) hasValidData() bool {
+	switch n.state.Load() {
+	case stateSend, stateWait:
+		return true // see isIntact
+	case stateMissed, statePartly:
+		digests, _ := n.parts()
+		return checksum(digests) == n.digestsSum
+	}
+	return false
+}
+
+// isIntact reports whether a batch has the right checksum. A client may have sent a wrong one, so a
+// mismatch does not mean that the file is damaged.
+func isIntact(batch []byte) bool {
+	h, problem := wire.PeekBatch(batch)
+	return problem == wire.BatchOK && wire.SumBatch(batch) == h.CRC
+}
+
+// adopt keeps the notes that read has returned. The rest of the file can be used.
+func (j *Journal) adopt(left []*Note) error {
+	m, at := &j.memory, roundUp(noteAt(j.head.maxNotes), frame.MinChunk)
+	for _, n := range left {
+		if from := int(n.data); from > at {
+			m.free = append(m.free, span{at, from})
+		}
+		at = int(n.data + n.length)
+		n.chunk = frame.Lend(n.Bytes(), m.onRelease)
+	}
+	m.free = append(m.free, span{at, len(m.all)})
+	slices.SortFunc(left, func(a, b *Note) int { return cmp.Compare(a.order, b.order) })
+	for _, n := range left {
+		switch {
+		case n.order == j.order: // the process was killed while it replaced a note
+			n.Remove()
+		case n.InFlight() && !isIntact(n.Bytes()):
+			j.cfg.Log.Warn("a batch in the journal has a wrong checksum, so it is not used", zap.String("file", m.file.Name()))
+			n.Remove()
+		default:
+			j.Left = append(j.Left, n)
+			j.order = n.order
+		}
+	}
+	return m.cut(at)
+}

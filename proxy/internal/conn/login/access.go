@@ -1,0 +1,49 @@
+package login
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+)
+
+// allows reports whether clients may send requests with this api key. If Oncegate logs in to the
+// brokers, every client acts with Oncegate's rights. Clients may then only produce, consume, ask for
+// metadata, and send what Config.AdminRequests names.
+func (c *Config) allows(key int16) bool {
+	return wire.ForClients(key) || !c.Dialer.Identifies() || c.Cluster.Guarded() || slices.Contains(c.AdminRequests, key)
+}
+
+// Offer rewrites the body of a broker's ApiVersions response, so that it lists only what clients may
+// use.
+func (c *Config) Offer(version int16, body []byte) (_ []byte, err error) {
+	body, err = wire.IntersectApiVersions(version, body)
+	if err == nil && c.Dialer.Identifies() {
+		body, err = wire.OfferOnly(version, body, c.allows)
+	}
+	if err == nil && c.Credentials != nil {
+		body, err = wire.OfferSASL(version, body)
+	}
+	return body, err
+}
+
+// forbid refuses a request that the client may not send. If there is no simple error response for it,
+// forbid returns an error, which ends the connection.
+func (l *Login) forbid(h *wire.RequestHeader, request []byte) (kmsg.Response, error) {
+	if !wire.KnownKey(h.Key) {
+		return nil, &frame.Error{Reason: fmt.Sprintf("Oncegate refuses a request with the unknown api key %d: it would run with Oncegate's own rights", h.Key)}
+	}
+	why := fmt.Sprintf("refused by Oncegate, not by the broker: the request would run with Oncegate's own rights; to allow it, add %s to LISTEN_ADMIN_REQUESTS", kmsg.NameForKey(h.Key))
+	var r kmsg.Response
+	if h.Len >= 0 {
+		r = wire.Refusal(h.Key, h.Version, request[frame.LengthPrefix+h.Len:], why)
+	}
+	if r == nil {
+		return nil, &frame.Error{Reason: why}
+	}
+	l.client.Log().Warn(why)
+	return r, nil
+}

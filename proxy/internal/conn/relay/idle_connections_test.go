@@ -1,0 +1,49 @@
+package relay_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+)
+
+// An idle connection is closed. A connection without any request is closed earlier. A
+// connection that waits for an answer is not idle.
+func TestIdleConnectionsAreClosed(t *testing.T) {
+	t.Parallel()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig(func(c *proxy.Config) {
+			c.MaxIdle, c.FrameTimeout, c.GiveUp = 3*time.Second, 200*time.Millisecond, time.Minute
+		})
+		started := time.Now()
+		silent, idle, busy, waiting := r.Dial(t), r.Dial(t), r.Dial(t), r.Dial(t)
+		versions := kmsg.NewPtrApiVersionsRequest()
+		idle.Ask(versions)
+		busy.Ask(versions)
+		release := make(chan struct{})
+		held := r.HoldProduce(release)
+		req := ProduceRequest(9, -1, Batch{PID: waiting.ProducerID(), Count: 1})
+		id := waiting.Send(req)
+		<-held
+
+		silent.MustBeClosed()
+		if took := time.Since(started); took > r.Config.MaxIdle {
+			t.Errorf("the connection without a request was closed only after %v", took)
+		}
+		for time.Since(started) < r.Config.MaxIdle*3/2 {
+			// The request has acks=0. So only reading it tells that the client is active.
+			busy.Send(ProduceRequest(9, 0, Plain(1, "a", 1)))
+			time.Sleep(100 * time.Millisecond)
+		}
+		idle.MustBeClosed()
+		if took := time.Since(started); took < r.Config.MaxIdle {
+			t.Errorf("the idle connection was closed after only %v", took)
+		}
+		close(release)
+		Expect(t, "answer", AnswersOf(waiting.Receive(req, id)), []Answer{{0, 0, 0}})
+		busy.Ask(versions)
+	})
+}

@@ -1,0 +1,165 @@
+package keyed
+
+import (
+	"context"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/replay"
+	"github.com/oncegate/oncegate/internal/store/keystore"
+)
+
+// Each KeyStore keeps the marks of package replay with its ids. Keys.marks has the newest changes of this process.
+
+// markName names a mark in Keys.marks.
+type markName struct {
+	recordKey uint64
+	partition int32
+}
+
+func (kb *Batch) markName(recordKey uint64) markName {
+	return markName{recordKey, kb.Identity.Partition}
+}
+
+// changeMarks makes some changes for a batch. The lock is held.
+func (k *Keys) changeMarks(kb *Batch, all []replay.Change) {
+	if len(all) == 0 {
+		return
+	}
+	k.withOld.Store(kb.TopicID, nil)
+	for _, c := range all {
+		own, _ := k.marks.Get(kb.markName(c.RecordKey))
+		k.marks.Put(kb.markName(c.RecordKey), own.With(c))
+	}
+	k.store.saveMarks(kb, all)
+}
+
+// AwaitOpenings waits until the store has the marks that the batch has opened. It must be called before the client gets
+// its success.
+func (kb *Batch) AwaitOpenings() {
+	for _, sent := range kb.openings {
+		<-sent
+	}
+	kb.openings = nil
+}
+
+// In memory, a mark is an entry among the ids, so it is forgotten after all that it concerns. Its offset is the mark's end. If
+// an idempotent producer has opened it, a second entry has that sequence number as its offset. An opening is only written to
+// the journal, with the offset openEnd.
+
+const (
+	openEnd       = 1<<47 - 1
+	restoredToken = 1 // for a mark that an earlier process has left open
+)
+
+func (n markName) key() keys.Key { return keys.Key{n.recordKey, 'O'<<56 | uint64(uint32(n.partition))} }
+
+func (n markName) keyOf(by replay.Stamp) keys.Key {
+	const odd = 0x9e3779b97f4a7c15
+	return keys.Key{n.recordKey + uint64(by.ProducerID+1)*odd, 'B'<<56 | uint64(uint16(by.Epoch))<<32 | uint64(uint32(n.partition))}
+}
+
+// findRestoredMarks adds the topics that have marks in the journal to Keys.withOld.
+func (m *memoryStore) findRestoredMarks() {
+	for _, run := range m.k.enforced.Runs() {
+		m.k.enforced.Each(run, func(key keys.Key, at keys.Place) {
+			if key == (markName{key[0], at.Partition}).key() {
+				m.k.withOld.Store(run.Topic().ID, nil)
+			}
+		})
+	}
+}
+
+// readMarks has nothing to ask for.
+func (m *memoryStore) readMarks(context.Context, []*Batch) error { return nil }
+
+func (m *memoryStore) markOf(kb *Batch, recordKey uint64) replay.Mark {
+	name := kb.markName(recordKey)
+	if own, ok := m.k.marks.Get(name); ok {
+		return own
+	}
+	at, ok := m.k.enforced.Find(name.key())
+	if !ok {
+		return replay.Mark{}
+	}
+	mark := replay.Mark{End: at.Offset, By: replay.Stamp{ProducerID: -1}}
+	if at.Offset == openEnd {
+		mark.End, mark.Open = 0, restoredToken
+	}
+	by := replay.Stamp{ProducerID: kb.Producer.ID, Epoch: kb.Epoch}
+	if at, ok := m.k.enforced.Find(name.keyOf(by)); ok {
+		by.Sequence = int32(at.Offset)
+		mark.By = by
+	}
+	return mark
+}
+
+func (m *memoryStore) saveMarks(kb *Batch, changes []replay.Change) {
+	k := m.k
+	var all []keys.Stored
+	add := func(key keys.Key, offset int64) {
+		all = append(all, keys.Stored{Key: key, Place: keys.Place{Partition: kb.Identity.Partition, Offset: offset}})
+	}
+	for _, c := range changes {
+		name := kb.markName(c.RecordKey)
+		mark, _ := k.marks.Get(name)
+		if mark.Open != 0 {
+			mark.End = openEnd
+		}
+		add(name.key(), mark.End)
+		if kb.Producer.ID >= 0 && mark.By.ProducerID == kb.Producer.ID {
+			add(name.keyOf(mark.By), int64(mark.By.Sequence))
+		}
+	}
+	m.registerTopic(kb.TopicID, kb)
+	for i := 0; i < len(all) && changes[0].Closes; i++ {
+		k.enforced.Add(kb.TopicID, all[i].Key, all[i].Place)
+	}
+	if k.usesJournal() {
+		k.journal.Added(kb.TopicID, all)
+	}
+}
+
+// readMarks reads the marks of the record keys that have repeats.
+func (s *sharedStore) readMarks(ctx context.Context, all []*Batch) error {
+	var queries []keystore.MarkQuery
+	var askers []*Batch
+	for _, kb := range all {
+		kb.sharedMarks = make(map[uint64]replay.Mark)
+		for _, r := range kb.recordsOf(kb.RecordKeys) {
+			if _, isAsked := kb.sharedMarks[r.RecordKey]; r.State != replay.New && !isAsked {
+				kb.sharedMarks[r.RecordKey] = replay.Mark{}
+				queries, askers = append(queries, keystore.MarkQuery{In: kb.partition(), RecordKey: r.RecordKey}), append(askers, kb)
+			}
+		}
+	}
+	if len(queries) == 0 {
+		return nil
+	}
+	err := s.server.ReadMarks(ctx, queries)
+	for i, kb := range askers {
+		switch {
+		case err == nil:
+			kb.sharedMarks[queries[i].RecordKey] = queries[i].Mark
+		case !s.k.Forward || ctx.Err() != nil:
+			return err
+		case kb.Compacted: // a duplicate is better than a wrong last value
+			kb.sharedMarks[queries[i].RecordKey] = replay.Mark{Open: restoredToken, By: replay.Stamp{ProducerID: -1}}
+		}
+	}
+	return nil
+}
+
+func (s *sharedStore) markOf(kb *Batch, recordKey uint64) replay.Mark {
+	own, _ := s.k.marks.Get(kb.markName(recordKey))
+	return replay.Merge(kb.sharedMarks[recordKey], own)
+}
+
+func (s *sharedStore) saveMarks(kb *Batch, all []replay.Change) {
+	if sent := s.server.ChangeMarks(kb.partition(), all, s.k.WindowOf(kb.Rule)); sent != nil {
+		kb.openings = append(kb.openings, sent)
+	}
+}
+
+func (kb *Batch) partition() keystore.Partition {
+	return keystore.Partition{Topic: kb.TopicID, Index: kb.Identity.Partition}
+}

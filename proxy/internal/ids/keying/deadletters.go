@@ -1,0 +1,188 @@
+package keying
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/store/deadletter"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+)
+
+// With dead-letter=, a record with an id is acknowledged only if it is surely stored, or if a copy of it (a
+// "letter") is in the dead-letter topic. It is surely stored only if its batch has claimed the id itself, and no
+// rival has written into that slot (rivals.go). So a record that goes into another batch's slot needs a letter, too:
+// the broker would acknowledge it even if the slot holds the other batch.
+//
+// The letters of a verdict are written before its records are written or acknowledged. So neither a broker nor a
+// receipt can answer the retry of a batch whose letters are missing.
+
+var lettersNotWritten = notices.Notice{
+	What:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",
+	Remedy: "see the log for the reason, or run 'oncegate check kafka'",
+}
+
+var letterIsUnfit = notices.Notice{
+	What:   "a repeat can't become a dead letter, so its batch gets a final error",
+	Remedy: "give each header a name, and each message at most 4,096 headers",
+}
+
+// deadLetterOf returns the dead-letter topic of a batch's rule, or "" if it has none.
+func deadLetterOf(kb *keyed.Batch) string {
+	_, topic := records.CutDeadLetter(kb.Rule.Parts)
+	return topic
+}
+
+// letterState remembers which records of one batch need no more letters, from turn to turn.
+type letterState struct {
+	safe     []bool // for each record: it is surely stored, or its letter is written; nil if none is
+	ownsSlot bool   // the batch has claimed the slot of its last verdict itself
+}
+
+// needsLetters reports whether the verdict skips a record, or writes into another batch's slot. The letters are written
+// with Oncegate's rights, so the user's right to write must be verified then.
+func (j *job) needsLetters() bool {
+	v := &j.kb.Verdict
+	return len(v.Write) < len(j.kb.Records) || !j.store.OwnsSlot(j.kb)
+}
+
+// writeLetters writes the letters for the verdict, and waits for them. If they fail, it withdraws the verdict.
+func (j *job) writeLetters() error {
+	kb, l := j.kb, &j.deadLetters
+	if deadLetterOf(kb) == "" {
+		return nil
+	}
+	// The batch becomes a rival before anything is written into the slot.
+	l.ownsSlot = kb.Verdict.Claim != nil && j.store.OwnsSlot(kb)
+	if kb.Verdict.Claim != nil && !l.ownsSlot {
+		j.store.AddRival(kb)
+	}
+	due := l.due(kb)
+	for _, r := range due {
+		l.setSafe(kb, r.Index)
+	}
+	err := j.deliver(due)
+	if err != nil {
+		j.store.Withdraw(kb)
+	}
+	unfit, isUnfit := errors.AsType[unfitLetter](err)
+	// A client with acks=0 would not learn of the refusal, and Kafka alone would store a valid batch.
+	if isUnfit && !(j.isUnheard() && errors.Is(unfit.error, records.ErrTooLarge)) {
+		return ask.Refusal(codeForUnreadable(unfit.error))
+	}
+	return err
+}
+
+// noteSurelyStored records which of the batch's records a turn has surely stored.
+func (j *job) noteSurelyStored() {
+	kb, l := j.kb, &j.deadLetters
+	if !l.ownsSlot {
+		return
+	}
+	stored := j.cfg.Keys.StoredRecords(kb)
+	hasRival := j.store.Rivals(j.client.Ctx, kb)
+	for _, i := range kb.Verdict.Write {
+		if stored != nil && stored[i] && !hasRival(kb.Records[i].Key) {
+			l.setSafe(kb, i)
+		}
+	}
+}
+
+func (l *letterState) setSafe(kb *keyed.Batch, i int) {
+	if l.safe == nil {
+		l.safe = make([]bool, len(kb.Records))
+	}
+	l.safe[i] = true
+}
+
+// due returns the records of a verdict that need a letter, in their order.
+func (l *letterState) due(kb *keyed.Batch) (due []keys.Repeat) {
+	v := &kb.Verdict
+	for r := range v.Repeats() {
+		due = append(due, r)
+	}
+	if v.Claim != nil && !l.ownsSlot {
+		claimed := make(map[keys.Key]keys.Place)
+		for _, r := range v.Claim.Records() {
+			claimed[r.Key] = r.At(v.Claim.Slot.Partition, step.UnknownOffset)
+		}
+		for _, i := range v.Write {
+			first := claimed[kb.Records[i].Key]
+			due = append(due, keys.Repeat{Index: i, Original: first, Conflicts: kb.Records[i].Differs(first)})
+		}
+		slices.SortFunc(due, func(a, b keys.Repeat) int { return a.Index - b.Index })
+	}
+	return slices.DeleteFunc(due, func(r keys.Repeat) bool { return l.safe != nil && l.safe[r.Index] || kb.LacksID(r.Index) })
+}
+
+// lettersOf returns the letters for the records of a batch that are listed in due.
+func lettersOf(kb *keyed.Batch, due []keys.Repeat) deadletter.Letters {
+	return func(first int, yield func(*deadletter.Letter) bool) error {
+		decoded, err := records.Open(kb.Raw)
+		if err != nil {
+			return err
+		}
+		defer decoded.Release()
+		l := deadletter.Letter{Topic: kb.Topic, Partition: kb.Producer.Partition, Rule: kb.Rule.Name().String()}
+		for _, r := range due[first:] {
+			if err := decoded.CheckHeaders(r.Index); err != nil {
+				return unfitLetter{err}
+			}
+			decoded.Record(r.Index, &l.Record)
+			l.FirstPartition, l.FirstOffset, l.Differs = r.Original.Partition, r.Original.Offset, r.Conflicts
+			if !yield(&l) {
+				break
+			}
+		}
+		return nil
+	}
+}
+
+// unfitLetter is the error for a record that can never become a letter. Such a record must not reach the
+// dead-letter topic's producer: the broker would refuse other clients' letters with it.
+type unfitLetter struct{ error }
+
+// unheardTimeout is how long a client with acks=0 waits for its letters. It drops messages if Oncegate is slow to read them.
+const unheardTimeout = 5 * time.Second
+
+// deliver writes the letters for some records, and waits for them. It gives a notice if that fails.
+func (j *job) deliver(due []keys.Repeat) (err error) {
+	if len(due) == 0 {
+		return nil
+	}
+	kb, timeout := j.kb, j.cfg.GiveUp
+	if j.isUnheard() {
+		timeout = unheardTimeout
+	}
+	ctx, cancel := context.WithTimeout(j.ctx, timeout)
+	defer cancel()
+	d := j.cfg.DeadLetters.Post(ctx, deadLetterOf(kb), lettersOf(kb, due))
+	select {
+	case <-d.Done:
+	case <-ctx.Done():
+	}
+	select {
+	case <-d.Done:
+		err = d.Err
+	default:
+		err = ctx.Err()
+	}
+	if err == nil || j.ctx.Err() != nil {
+		return err
+	}
+	if _, isUnfit := errors.AsType[unfitLetter](err); isUnfit {
+		j.report.noticeRule(kb.Topic, letterIsUnfit)
+		return err
+	}
+	n := lettersNotWritten
+	n.Topic, n.Detail = kb.Topic, deadLetterOf(kb)
+	j.client.Notice(n)
+	return fmt.Errorf("the dead letters are not written: %v", err) // not wrapped: the error code is about another topic
+}

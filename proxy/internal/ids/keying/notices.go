@@ -1,0 +1,193 @@
+package keying
+
+import (
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+	"github.com/oncegate/oncegate/proxy/stats"
+)
+
+// reporter updates the metrics and the status page for one connection, and gives its notices. It decides nothing.
+// Its methods for counting are in counts.go and tally.go.
+type reporter struct {
+	cfg    *Config
+	client *step.Client
+}
+
+// These notices say why a topic's rule is not applied to any of its records.
+var (
+	ruleNeedsPolicy = notices.Notice{
+		What:   "a topic's rule is not enforced: a client's user may not ask whether the topic is compacted",
+		Remedy: "give the clients' users DESCRIBE_CONFIGS on the topic and restart the clients, or use header:NAME in the rule", Severe: true,
+	}
+	ruleNeedsProducerIDs = notices.Notice{
+		What:   "a topic's rule is not enforced: the brokers give Oncegate no producer ids",
+		Remedy: "give the user that the brokers see WRITE on the topic; 'oncegate check kafka' says what else is missing", Severe: true,
+	}
+	ruleNeedsTopicIDs = notices.Notice{
+		What:   "a topic's rule is not enforced: it needs Kafka 2.8 or newer",
+		Remedy: "use Kafka 2.8 or newer, with inter.broker.protocol.version 2.8 or higher; or remove the rule", Severe: true,
+	}
+	topicIsCompacted = notices.Notice{
+		What:   "a topic's rule is not enforced: the topic is compacted, and the rule compares record keys or content",
+		Remedy: "send an id in a header, and use header:NAME in the rule; if each message has a record key of its own, add compacted=enforce", Severe: true,
+	}
+)
+
+// These notices say why a rule is not applied to some records.
+var (
+	clientInTransaction = notices.Notice{
+		What:   "a topic's rule is not applied to a client that writes in transactions",
+		Remedy: "write to this topic without transactional.id, or let its consumers drop repeats",
+	}
+	clientUsesAcks0 = notices.Notice{
+		What:   "a topic's rule is not applied to a client that wants no answer (acks=0)",
+		Remedy: "set acks=all in the client",
+	}
+	storeWasDown = notices.Notice{
+		What:   "a client's messages were stored without a check of their ids, since the shared store was down; repeats among them are stored twice",
+		Remedy: "repair the store; with IDEMPOTENCY_STORE_DOWN=reject, producers wait for it instead",
+	}
+	repeatsObserved = notices.Notice{
+		What:   "a rule with observe has seen repeats; with enforce, Oncegate would skip them",
+		Remedy: "if they are repeats, change observe to enforce; 'oncegate check kafka' says whether they differ",
+		Mild:   true,
+	}
+	batchUnreadable = notices.Notice{
+		What:   "a topic's rule is not applied to a batch that is too large to read, or damaged",
+		Remedy: "keep the client's batches below 32 MiB before compression, and below 262,144 messages",
+	}
+	idsMissing = notices.Notice{What: "a topic's rule is not applied to messages that have no id"}
+)
+
+// These notices say why a rule is probably wrong.
+var (
+	ruleFindsNoIDs = notices.Notice{What: "most messages of a rule have no id, so the rule does not protect them"}
+	ruleRejectsAll = notices.Notice{What: "most messages of a rule have no id, so the rule rejects them"}
+
+	// Oncegate keeps only a digest of the first copy, so it can't tell a new time from another message.
+	conflictsSkipped = notices.Notice{
+		What: "many messages of a rule have a known id but other content, and are skipped",
+		Remedy: "if they are repeats that only have a new time or schema, name the other fields with compare= in the rule. " + findIDAdvice +
+			", dead-letter=TOPIC to keep them elsewhere, or conflict=reject to give their producers an error",
+	}
+	conflictsObserved = notices.Notice{
+		What:   "many messages of a rule have a known id but other content, and enforce would not store them",
+		Remedy: "'oncegate check kafka' names the fields in which they differ: " + conflictsSkipped.Remedy,
+	}
+	conflictsRejected = notices.Notice{
+		What:   "many messages of a rule have a known id but other content, and are rejected",
+		Remedy: "if they are repeats that only have a new time or schema, name the other fields with compare= in the rule, or remove conflict=reject. " + findIDAdvice,
+	}
+)
+
+const findIDAdvice = "If they are different messages, find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records"
+
+const correctRuleAdvice = "; or correct the rule: 'oncegate check kafka' lists the names in the records, and 'oncegate audit --suggest' finds their id"
+
+// remedyFor returns advice about records that have no id.
+func remedyFor(why identity.Why) string {
+	if remedy := why.Remedy(); remedy != "" {
+		return remedy
+	}
+	switch why {
+	case identity.Missing:
+		return "send that part in every message (names must match exactly)" + correctRuleAdvice
+	case identity.NoValue, identity.Unreadable:
+		return "send values in the format that the rule names" + correctRuleAdvice
+	case identity.Ambiguous:
+		return "send each name on the id's path only once in a value" + correctRuleAdvice
+	case identity.TooLarge:
+		return "send smaller or flatter values, or send the id in a header and use header:NAME in the rule"
+	case identity.UnknownSchema:
+		return "set SCHEMA_REGISTRY_URL to the registry that the producers use" + correctRuleAdvice
+	}
+	return "give that part a value in every message" + correctRuleAdvice
+}
+
+// noticeRule gives a notice about the rule of a topic. A severe notice is about the whole topic. Any other
+// is given once for each client.
+func (rep *reporter) noticeRule(topic string, why notices.Notice) {
+	why.Topic = topic
+	if why.Severe {
+		rep.client.Notice(why)
+	} else {
+		rep.client.NoticeOnce(why)
+	}
+}
+
+// skipRule counts the records of a batch that is stored without a check of its ids, and gives the notice that says why.
+func (rep *reporter) skipRule(part *wire.ProducePartition, why notices.Notice) {
+	rep.cfg.Stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
+	rep.noteUnchecked(part.Topic, part.TopicID)
+	rep.noticeRule(rep.topicOf(part), why)
+}
+
+// countUnchecked counts records with acks=0 that are written although their ids can't be checked now.
+func (rep *reporter) countUnchecked(topic string, count int) {
+	rep.cfg.Stats.KeysUnchecked.Add(uint64(max(0, count)))
+	rep.noteUnchecked([]byte(topic), [16]byte{})
+	rep.noticeRule(topic, acks0Unchecked)
+}
+
+// noteLacking counts the records of a batch that have no id, under an enforced rule.
+func (rep *reporter) noteLacking(part *wire.ProducePartition, kb *keyed.Batch) {
+	if !kb.IsUnreadable {
+		rep.cfg.Stats.Keyless.Add(uint64(len(kb.WithoutID)))
+		rep.noticeLacking(part, kb.Rule, kb.WithoutID)
+	}
+}
+
+// noticeLacking gives a notice that says why records of a batch have no id. It warns if most of the rule's records
+// have none, so it must be called for every batch. Tombstones don't count, since few of them can have an id.
+func (rep *reporter) noticeLacking(part *wire.ProducePartition, rule *keyed.Rule, lacking []records.Lacking) {
+	var lack identity.Lack
+	without := 0
+	for i := range lacking {
+		if !lacking[i].Tombstone {
+			lack = lacking[i].Lack
+			without++
+		}
+	}
+	with := max(0, int(part.Batch.RecordCount)-len(lacking))
+	detail, mostLackID := rep.cfg.Stats.Rules.Of(rule.Name()).SawIDs(with, without, stats.Lack{Part: lack.Part, Why: lack.Why.String()})
+	var n notices.Notice
+	switch rejects := rule.Enforced() && rule.RejectMissing; {
+	case without == 0, rejects && !mostLackID: // the client gets an error
+		return
+	case rejects:
+		n = ruleRejectsAll
+	case mostLackID:
+		n = ruleFindsNoIDs
+	default:
+		n = idsMissing
+		n.Client = rep.client.Name()
+	}
+	n.Topic, n.Detail, n.Remedy = rep.topicOf(part), detail, remedyFor(lack.Why)
+	rep.client.Notice(n)
+}
+
+// noticeConflicts warns that many records of a rule conflict.
+func (rep *reporter) noticeConflicts(topic string, rule *keyed.Rule, name string) {
+	n := conflictsSkipped
+	if rule.Observe {
+		n = conflictsObserved
+	} else if rule.RejectConflicts {
+		n = conflictsRejected
+	}
+	n.Topic, n.Detail = topic, name
+	rep.client.Notice(n)
+}
+
+// noticeCounter gives a notice about a header that looks like a retry counter, on a record whose id is stored
+// already.
+func (rep *reporter) noticeCounter(topic, header string) {
+	rep.client.Notice(notices.Notice{
+		What:   "a message counts as a repeat, but has a header that looks like a retry counter; with enforce, it is skipped",
+		Remedy: "if each attempt is to be stored, add the header to IDEMPOTENCY_DELIVERY_HEADERS, or exclude the topic from the rule",
+		Topic:  topic, Detail: header,
+	})
+}

@@ -1,0 +1,124 @@
+package keying
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/replay"
+	"github.com/oncegate/oncegate/internal/recent"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
+)
+
+// A record without an id is stored each time that it is sent. Suppose that a later record with the same record key
+// is then skipped as a repeat. The record key would end with the wrong value, so such a repeat is stored again.
+
+// readRecordKeys finds the records of a batch that have no id but replace the value of their record key, and treats them
+// all as tombstones. On a compacted topic, that is any value. On other topics, it is only a value that is sent
+// again: the repeats after it are then part of the same retry. A value that is older than this process may have been
+// sent before, so it counts, too.
+func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading, compacted bool) {
+	compacted = compacted || kb.Rule.Precaution == keyed.PrecautionOn
+	found := got.Keyed
+	found.Lacking = slices.Clone(found.Lacking)
+	var r identity.Record
+	started := s.cfg.Clock.At(0).UnixMilli()
+	for i := range found.Lacking {
+		l := &found.Lacking[i]
+		got.Batch.Record(l.Record, &r)
+		if l.Tombstone || r.Key == nil {
+			continue
+		}
+		if compacted {
+			l.Tombstone = true
+			continue
+		}
+		seenBefore := s.cfg.valuesWithoutID.checkAndAdd(found.Records[l.Record].Mark)
+		l.Tombstone = seenBefore || r.Timestamp < started
+	}
+	kb.Compacted = compacted && !kb.Identity.OnCompacted // with that option, no record key has two values
+	kb.ReadRecordKeys(s.cfg.Keys, &found, got.Batch)
+}
+
+// prepareReplays must come before markReplays, for jobs whose ids are looked up.
+func (s *Step) prepareReplays(jobs ...*job) error {
+	var all []*keyed.Batch
+	for _, j := range jobs {
+		if j.kb.Rule != withoutIDs {
+			all = append(all, j.kb)
+		}
+	}
+	return s.cfg.Keys.PrepareReplays(s.client.Ctx, all)
+}
+
+// NoteWritten is called for each stored part under a rule.
+func (s *Step) NoteWritten(part *writer.Part) {
+	if part.Origin != core.Filtered {
+		s.cfg.Keys.NoteStoredWithoutSlot(idsOf(part), part.WrittenAt)
+	}
+}
+
+// noteUnchecked records that a batch is written without a check of its ids.
+func (rep *reporter) noteUnchecked(topic []byte, topicID [16]byte) {
+	if id := rep.client.Topics.ID(topic, topicID); id != [16]byte{} {
+		rep.cfg.Keys.KeyStore().NoteUnchecked(id)
+	}
+}
+
+// markReplays finds the repeats in a batch that must be stored again, and tells the user why.
+func (s *Step) markReplays(kb *keyed.Batch) {
+	for _, cause := range slices.Compact(kb.MarkReplays(s.cfg.Keys)) {
+		if kb.Rule.Precaution == keyed.PrecautionOn && cause != replay.AfterTombstone { // the user has asked for it
+			continue
+		}
+		n := storedAgainNotices[cause]
+		n.Topic = kb.Topic
+		s.client.Notice(n)
+	}
+}
+
+var storedAgainNotices = map[replay.Cause]notices.Notice{
+	replay.AfterTombstone: {
+		What:   "a repeat is stored again, since a message without an id has deleted or replaced the value of its record key in between",
+		Remedy: "put the id into a header that all messages have, tombstones too, and name that header in the rule",
+	},
+	replay.AfterNewValue: {
+		What:   "a repeat on a compacted topic is stored again, so that its record key keeps the newest value",
+		Remedy: "this precaution ends when the rule has been enforced for a whole window; if your programs never replay their messages, add precaution=off to the rule",
+	},
+	replay.AfterOldValue: {
+		What:   "a repeat is stored again, since an older value of its record key was stored again after it",
+		Remedy: "nothing, since this keeps the last value right; an earlier notice of one of your Oncegates says why the older value was stored again",
+	},
+	replay.NoRoom: {
+		What:   "a repeat is stored again to be safe, since there are too many new values to remember",
+		Remedy: "keep the ids in STATE_DIR or IDEMPOTENCY_STORE, so that the precaution ends after one window",
+	},
+}
+
+var storedAgainUnresolved = notices.Notice{
+	What:   "a retry is stored again, together with the later values of its record key, since the topic does not show whether its first attempt is stored",
+	Remedy: "give the user that the brokers see READ on the topic; on a compacted topic, make min.compaction.lag.ms longer than producers go on retrying",
+}
+
+// markSet remembers the newest records without an id by their marks (keys.Record.Mark). The zero value is empty.
+type markSet struct {
+	mu    sync.Mutex
+	marks recent.Map[uint64, struct{}]
+}
+
+// minMarks limits the memory of markSet to about 2 MiB.
+const minMarks = 50_000
+
+// checkAndAdd adds a mark, and reports whether it was known before.
+func (m *markSet) checkAndAdd(mark uint64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.marks.Min = minMarks
+	seenBefore := m.marks.Has(mark)
+	m.marks.Put(mark, struct{}{})
+	return seenBefore
+}

@@ -1,0 +1,60 @@
+package keying
+
+import (
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+)
+
+// A rival is a batch that writes into another batch's slot, because it has some of the same ids. The rival may reach
+// the broker first. The broker then acknowledges the owner's batch, too, without comparing the two. So with
+// dead-letter=, the owner looks for rivals after its acknowledgement. It writes dead letters for the records that
+// rivals may have replaced.
+
+// wasFullBeforeClaim reports whether the broker's response shows that the last turn's slot was filled before it was
+// claimed. That can happen when a client's producer id is reused. Its first slot is used without asking the broker,
+// and the rivals in an earlier process are not known.
+func (j *job) wasFullBeforeClaim() bool {
+	slot, a := j.written.slot, &j.last.Response
+	return j.kb.ReusesProducerID && slot.First == 0 && a.ErrorCode == wire.None && a.BaseOffset < slot.From
+}
+
+// mayHaveRivalsOrder reports whether an acknowledged slot may hold a rival's batch, with the same ids in another order.
+// The records' offsets are then unknown. With ids in memory, the core knows that itself.
+//
+// Asking the shared store takes a round trip, so that is done only if the broker had the slot before. Kafka shows that by
+// a log append time in its response, unless the topic has such times anyway.
+func (j *job) mayHaveRivalsOrder() bool {
+	kb, v := j.kb, &j.kb.Verdict
+	if j.last.Response.LogAppendTime < 0 || !j.store.IsShared() || len(v.Write) < 2 || len(v.Write) > len(v.Claim.Records()) {
+		return false
+	}
+	var clock topics.Clock
+	j.client.Topics.WithLog(j.partition(), func(l *topics.Log) { clock = l.Clock })
+	if clock == topics.LogAppendTime {
+		return false
+	}
+	return j.store.Rivals(j.client.Ctx, kb)(kb.Records[v.Write[0]].Key)
+}
+
+// writeRivalLetters writes dead letters for the records of the last turn that rivals may have replaced. After an error,
+// the client must get no success.
+func (j *job) writeRivalLetters() error {
+	kb := j.kb
+	if !j.deadLetters.ownsSlot || len(kb.Verdict.Claim.Records()) == 0 {
+		return nil
+	}
+	hasRival, wasFull := j.store.Rivals(j.client.Ctx, kb), j.wasFullBeforeClaim()
+	var due []keys.Repeat
+	for _, i := range kb.Verdict.Write {
+		if (wasFull || hasRival(kb.Records[i].Key)) && !kb.LacksID(i) {
+			due = append(due, keys.Repeat{Index: i, Original: keys.Place{Partition: kb.Producer.Partition, Offset: step.UnknownOffset}})
+		}
+	}
+	err := j.deliver(due)
+	if j.isUnheard() { // the failure is reported, and nobody would send the records again
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,254 @@
+package keying
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+)
+
+// In each turn, the core gives a verdict, which names at most one slot. Nearly all batches need one turn: all their ids
+// are stored already, or the new records go into one new slot. But some ids may be pending in an older slot, and nobody
+// knows yet whether they are stored. Their records must go into that same slot, so that the broker recognises a second
+// copy. The job finds out what the slot holds, and asks the core again. The last turn handles the remaining records.
+
+// maxClaimed is how many ids several jobs claim at once. A store has two seconds to answer.
+const maxClaimed = 8192
+
+// prepare does for all jobs of a round what their first turns would do one by one. A job repeats what has failed here.
+func (s *Step) prepare(jobs []*job) {
+	s.learnLogEnds(jobs)
+	for rest := jobs; len(rest) > 0; {
+		n, ids := 1, len(rest[0].kb.Records)
+		for ; n < len(rest) && ids+len(rest[n].kb.Records) <= maxClaimed; n++ {
+			ids += len(rest[n].kb.Records)
+		}
+		if len(jobs) == 1 || s.lookUp(rest[:n]...) != nil {
+			break
+		}
+		rest = rest[n:]
+	}
+	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !j.kb.LookedUp })
+	if s.prepareReplays(jobs...) != nil {
+		return
+	}
+	var broker *ask.Broker
+	for _, j := range jobs {
+		j.propose()
+		if !j.mustVerify() {
+			continue
+		}
+		if broker == nil {
+			broker = j.broker()
+		}
+		j.isVerified = j.verify(broker) == nil
+	}
+}
+
+// spareTurns is how many turns a batch may take, besides two for each of its records.
+const spareTurns = 200
+
+var errNoProgress = errors.New("the turns of a batch do not end")
+
+// takeTurns decides on the job's batch. Unless it fails, each part then has its result, or goes back to the writer.
+func (j *job) takeTurns() error {
+	for range 2*len(j.kb.Records) + spareTurns {
+		if err := j.decide(); err != nil {
+			return err
+		}
+		if isOver, err := j.carryOut(); isOver || err != nil {
+			return err
+		}
+	}
+	return errNoProgress
+}
+
+// propose begins a turn, and gets its verdict if no id of the batch is stored. Its ids must be looked up.
+func (j *job) propose() {
+	kb := j.kb
+	if !j.hasReplays {
+		j.hasReplays = true
+		j.markReplays(kb)
+	}
+	j.store.BeginTurn(kb)
+	if kb.ReusesProducerID && len(kb.Parts) > 1 {
+		kb.JoinedBytes = kb.Raw
+	}
+	j.isProposed, j.hasVerdict = true, j.cfg.Keys.SubmitIfNoneStored(kb, j.mayBeForgotten)
+	if j.hasVerdict {
+		j.noteVerdict()
+	}
+}
+
+// decide gets the verdict for the next turn.
+func (j *job) decide() error {
+	kb := j.kb
+	if !kb.LookedUp {
+		if err := j.lookUp(j); err != nil {
+			return err
+		}
+	}
+	if !j.hasReplays {
+		if err := j.prepareReplays(j); err != nil {
+			return err
+		}
+	}
+	if !j.isProposed {
+		j.propose()
+	}
+	j.isProposed = false
+	if j.mustVerify() {
+		if err := j.verify(j.broker()); err != nil {
+			if j.hasVerdict {
+				j.store.Withdraw(kb)
+			}
+			return err
+		}
+		j.isVerified = true
+	}
+	if !j.hasVerdict {
+		kb.Verdict = j.cfg.Keys.Submit(kb, j.mayBeForgotten)
+		j.noteVerdict()
+	}
+	return nil
+}
+
+// mustVerify reports whether the proposed turn needs the broker's word on the topic.
+//
+// A batch that has only repeats never reaches a broker. So nobody else would notice that the topic was deleted and
+// created again, or that the user may not write. And records for an old slot would go into the new topic twice: first
+// into that slot, and then as new records.
+func (j *job) mustVerify() bool {
+	return !j.isVerified && !(j.hasVerdict && j.isLastTurn() && (deadLetterOf(j.kb) == "" || !j.needsLetters()))
+}
+
+// errNewTopic says that the job's topic was created again. The next job reads the ids again.
+var errNewTopic = errors.New("the topic was created again")
+
+// verify asks whether the job's topic is still the same, and whether the user may write there.
+func (j *job) verify(broker *ask.Broker) error {
+	name := []byte(j.kb.Topic)
+	err := broker.Verify(&wire.ProducePartition{Topic: name, Index: j.w.To.Index})
+	switch id := j.client.Topics.ID(name, [16]byte{}); {
+	case errors.Is(err, ask.Forbidden):
+		j.ask.Doubt()
+	case err != nil, id == j.kb.TopicID:
+	case id == [16]byte{}:
+		return ask.ErrNoTopic
+	default:
+		return errNewTopic
+	}
+	return err
+}
+
+// broker returns a way to ask the job's leader. It asks once for each topic.
+func (j *job) broker() *ask.Broker { return j.ask.Via(j.ctx, j.w.Ask) }
+
+// isLastTurn reports whether the verdict needs no write, or only one in the job's own partition.
+func (j *job) isLastTurn() bool {
+	v := &j.kb.Verdict
+	return v.Claim == nil || v.Last && v.Claim.Slot.Partition == j.w.To.Index
+}
+
+// carryOut carries out the verdict, and reports whether the job is over.
+func (j *job) carryOut() (isOver bool, err error) {
+	k, kb, v := j.cfg.Keys, j.kb, &j.kb.Verdict
+	if !j.isLastTurn() || kb.Missing != keys.LacksNothing || v.Refusal != nil {
+		j.w.TakeTime()
+	}
+	switch {
+	case j.mustHalve():
+		j.halve()
+		return true, nil
+	case kb.Missing == keys.LacksState:
+		return false, j.readState()
+	case kb.Missing == keys.LacksSlot: // the client's producer id can't be used
+		kb.ReusesProducerID, kb.LookedUp = false, false
+		return false, nil
+	case v.Refusal != nil: // but first check that the other content is really stored
+		needsVerdict, err := j.checkPendingConflicts()
+		if needsVerdict || err != nil {
+			return false, err
+		}
+		j.rejectConflicts()
+		return true, nil
+	}
+	j.report.noticeSequenceLag(kb)
+	switch owner := j.olderOwner(); {
+	case v.Claim == nil:
+		if err := j.writeLetters(); err != nil {
+			return false, err
+		}
+		j.succeed()
+		return true, nil
+	case owner != nil:
+		return false, j.awaitOwner(owner)
+	case wouldOvertakeRecordWithoutID(v, kb.Records): // a duplicate is better than a wrong last value
+		j.cfg.Stats.KeysUnchecked.Add(uint64(j.store.Abandon(kb)))
+		k.NoteUnresolved(kb, kb.Raw)
+		kb.LookedUp = kb.CanSkipLookup()
+		return false, nil
+	}
+	return j.writeVerdict()
+}
+
+// writeVerdict fills the slot of the verdict, and reports whether the job is over.
+func (j *job) writeVerdict() (isOver bool, err error) {
+	if err := j.writeLetters(); err != nil {
+		return false, err
+	}
+	if err := j.fillSlot(); err != nil {
+		return false, err
+	}
+	if j.written == nil {
+		j.report.countTurn(j.kb, j.foundFull)
+		j.noteSurelyStored()
+		j.noteOwnRecords()
+		j.store.EndTurn(j.kb, j.fallback.NeedsLookup)
+		return false, nil
+	}
+	if err := j.writeRivalLetters(); err != nil {
+		return false, err
+	}
+	j.succeed()
+	return true, nil
+}
+
+// noteOwnRecords remembers the records that a turn has written into a slot of this job.
+func (j *job) noteOwnRecords() {
+	kb, c := j.kb, j.kb.Verdict.Claim
+	if c != kb.NewClaim && !slices.Contains(j.slots, c.Slot) {
+		return
+	}
+	if j.ownRecords == nil {
+		j.ownRecords = make([]bool, len(kb.Records))
+	}
+	for _, i := range kb.Verdict.Write {
+		j.ownRecords[i] = true
+	}
+}
+
+// mustHalve reports whether the parts of a client's own producer id need separate verdicts. Then it undoes the verdict.
+func (j *job) mustHalve() bool {
+	kb, v := j.kb, &j.kb.Verdict
+	switch {
+	case len(kb.Parts) == 1:
+		return false
+	case kb.Missing == keys.LacksSlot: // the broker may have the first part under that producer id already
+		return kb.MayReuseProducerID(j.cfg.Keys)
+	case v.Claim != nil && v.Claim == kb.NewClaim && v.LeavesStep(kb.BaseSequence): // the stored sequence numbers would no longer match
+		j.store.Refused(kb)
+		return true
+	}
+	return false
+}
+
+// wouldOvertakeRecordWithoutID reports whether a verdict would write records ahead of an earlier record that has no id.
+// That can happen only if slots can't be read.
+func wouldOvertakeRecordWithoutID(v *keys.Verdict, all []keys.Record) bool {
+	return !v.Last && slices.ContainsFunc(all[:v.Write[0]], hasNoKey)
+}
+
+func hasNoKey(r keys.Record) bool { return r.Key == keys.Key{} }

@@ -1,9 +1,0 @@
-package login_test
-
-import (
-	"testing"
-
-	"github.com/oncegate/oncegate/proxy/internal/proxytest"
-)
-
-func TestMain(m *testing.M) { proxytest.Main(m) }

@@ -1,0 +1,105 @@
+package receipts
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
+)
+
+// A writer's batches have consecutive sequence numbers, and it may join several of the client's. Each of these parts is a
+// copy of its own, whose slot is its share of the joined batch's sequence numbers.
+
+// Location says where the log may have a copy.
+type Location struct {
+	Before int32 // how many records of its joined batch come before it
+	Near   int64 // an offset shortly after which it probably lies, or −1; it only makes the search quicker
+}
+
+// SetLocation records the location of a copy that a writer has sent.
+func (r *Table) SetLocation(c *stamp.Copy, l Location) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !c.Gone() {
+		r.locations[c] = l
+	}
+}
+
+// Near returns the offset that SetLocation has recorded, or −1.
+func (r *Table) Near(c *stamp.Copy) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if l, ok := r.locations[c]; ok {
+		return l.Near
+	}
+	return unknownOffset
+}
+
+// find passes what a search has found to the core. held has the records of the batch at offset, and c begins after
+// the first few of them. If that batch was joined, it also settles c's other parts. The caller holds mu.
+func (r *Table) find(t *stamp.Table, c *stamp.Copy, held []stamp.Record, offset int64, before int32) {
+	own, isChained := r.locations[c]
+	if isChained && held == nil && c.State == stamp.Taken { // its other parts would search in vain, too
+		for part := range r.siblingsOf(c, own.Before) {
+			if part.State == stamp.Taken {
+				t.Find(part, nil, unknownOffset)
+			}
+		}
+	}
+	if !isChained || before == 0 && len(held) <= len(c.Records) || int(before) >= len(held) {
+		t.Find(c, held, offset)
+		return
+	}
+	for part, l := range r.siblingsOf(c, before) {
+		if end := int(l.Before) + len(part.Records); (part.State == stamp.Unknown || part.State == stamp.Taken) && end <= len(held) {
+			t.Find(part, held[l.Before:end], offset+int64(l.Before))
+		}
+	}
+	t.Find(c, held[before:], offset+int64(before))
+}
+
+// siblingsOf yields the other open parts of a joined batch, in which so many records come before c. The caller holds mu.
+func (r *Table) siblingsOf(c *stamp.Copy, before int32) iter.Seq2[*stamp.Copy, Location] {
+	first := sequence.Add(c.Slot.First, -before)
+	return func(yield func(*stamp.Copy, Location) bool) {
+		for part, l := range r.locations {
+			slot := part.Slot
+			isSibling := part.Place == c.Place && slot.ProducerID == c.Slot.ProducerID && slot.Epoch == c.Slot.Epoch && sequence.Add(slot.First, -l.Before) == first
+			if isSibling && part != c && part.Records != nil && !yield(part, l) {
+				return
+			}
+		}
+	}
+}
+
+// AreInDoubt reports whether some copies are all open and in doubt, and no retry was written into their slots.
+func (r *Table) AreInDoubt(all []*stamp.Copy) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !slices.ContainsFunc(all, func(c *stamp.Copy) bool { return c.Gone() || c.State != stamp.Unknown || c.Partly() })
+}
+
+// Finished records what has become of a copy that a writer has sent again: Stored at an offset, or Taken if the
+// log can't be read.
+func (r *Table) Finished(c *stamp.Copy, state stamp.State, offset int64) {
+	r.change(func(t *stamp.Table) {
+		if state == stamp.Taken {
+			c.Searches = MaxSearches
+		}
+		t.Learn(c, state, offset)
+	})
+}
+
+// Unstamped records that nothing is stored under a batch's stamp, and prepares the batch for another.
+func (r *Table) Unstamped(b *Batch) {
+	r.Refused(b)
+	b.Batch = stamp.Batch{Place: b.Place, Claims: b.Claims}
+}
+
+// StillOpen removes the copies from a list that have ended.
+func (r *Table) StillOpen(all []*stamp.Copy) []*stamp.Copy {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(all, (*stamp.Copy).Gone)
+}

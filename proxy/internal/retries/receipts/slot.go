@@ -1,0 +1,139 @@
+package receipts
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/resolver"
+	"github.com/oncegate/oncegate/internal/report/retries"
+	"github.com/oncegate/oncegate/proxy/internal/writer/resolve"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Writer writes a batch to a partition, and returns the broker's response.
+type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
+
+// Fill carries out a Fill verdict. It writes the claimed records of a batch into the slot of their copy, and
+// passes the broker's response to the core. If it returns an error code, the client must get that code. If the
+// caller has sent the records already, batch is nil, and write only waits for the response.
+func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, code int16, err error) {
+	var resp *kmsg.ProduceResponseTopicPartition
+	if batch != nil {
+		batch, err = records.ForSlot(batch, v)
+	}
+	if err == nil {
+		resp, err = write(batch)
+	}
+	r.change(func(t *stamp.Table) {
+		// The task is created after the write, since others may have written into the slot meanwhile.
+		task := resolver.New(resolver.Task{Goal: resolver.Write, SuccessIsProof: true, Slot: slotHistory(v.Copy, true)})
+		if err != nil {
+			task.Failed(resolver.Failure)
+		} else {
+			task.Answered(produceerr.Response{Code: resp.ErrorCode, Offset: resp.BaseOffset, LogStart: resp.LogStartOffset})
+		}
+		res := task.Result()
+		state := stamp.Unknown // even after a refusal, an earlier write may have filled the slot
+		switch {
+		case res.Outcome == resolver.Stored:
+			state, stored = stamp.Stored, true
+		case res.Outcome == resolver.Empty:
+			t.Close(v.Copy)
+		case res.Why == resolver.Full:
+			state = stamp.Taken
+			limitSearches(v.Copy, res.Answer)
+			if _, isChained := r.locations[v.Copy]; isChained { // the error may be about a gap before the slot
+				v.Copy.Searches = MaxSearches
+			}
+		case err == nil:
+			code = resp.ErrorCode
+		}
+		t.Filled(v, state, res.Offset)
+	})
+	return stored, code, err
+}
+
+// Finder is the released form of a Searcher.
+type Finder func(ctx context.Context, topic string, index int32, producerID int64, epoch int16, first int32, from int64, since time.Time) (offset int64, batch []byte, err error)
+
+// Searcher looks for a batch in the log.
+type Searcher func(context.Context, kafkalog.Search) (kafkalog.Found, error)
+
+// finderLog is a log that can only be searched.
+type finderLog struct {
+	resolve.Log
+	find  Searcher
+	found *kafkalog.Found // the last result
+}
+
+func (l finderLog) Find(ctx context.Context, s kafkalog.Search) (_ kafkalog.Found, err error) {
+	*l.found, err = l.find(ctx, s)
+	return *l.found, err
+}
+
+// ErrNotFound means that a broker has refused a slot as taken, but the log shows nothing in it.
+var ErrNotFound = errors.New("the log does not show what fills a slot")
+
+// Search reads from the log what a copy's slot holds. If no broker responds, it returns an error, and the
+// client has to send its batch again. If the log can't be read at all, the copy is closed, so its retry counts
+// as new.
+func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Searcher, log *zap.Logger) error {
+	r.mu.Lock()
+	task := resolver.Task{Goal: resolver.ReadStored, From: c.Offset}
+	if c.State == stamp.Taken {
+		task.Goal = resolver.ReadTaken
+	}
+	before := r.locations[c].Before
+	r.mu.Unlock()
+	var found kafkalog.Found
+	res := resolve.Run(ctx, resolve.Job{
+		Task:   task,
+		Log:    finderLog{find: find, found: &found},
+		Search: kafkalog.Search{ProducerID: c.Slot.ProducerID, Epoch: c.Slot.Epoch, BaseSequence: c.Slot.First, Before: before, Since: time.UnixMilli(c.Oldest()).Add(-r.cfg.GiveUp)},
+	})
+	var held []stamp.Record
+	switch {
+	case res.Outcome == resolver.Holds:
+		held, _ = records.StoredDigests(res.Held, r.seed) // nil if it can't be read
+	case res.Outcome == resolver.Empty:
+	case res.Why == resolver.NotShown:
+		giveUp := r.countFailedSearch(c)
+		if !giveUp {
+			return ErrNotFound
+		}
+	case ctx.Err() != nil, upstream.IsTemporary(res.Err):
+		return res.Err
+	default:
+		if res.Why != resolver.Unreadable {
+			giveUp := r.countFailedSearch(c)
+			if !giveUp {
+				return res.Err
+			}
+		}
+		r.timesForgotten.Add(1)
+		retries.Of(r).Unreadable(c)
+		log.Warn("can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",
+			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(res.Err))
+	}
+	r.change(func(t *stamp.Table) { r.find(t, c, held, res.Offset, found.Before) })
+	return nil
+}
+
+// MaxSearches is how often the log is searched for a copy before Oncegate gives up.
+const MaxSearches = 50
+
+// countFailedSearch counts a failed search, and reports whether Oncegate should give up.
+func (r *Table) countFailedSearch(c *stamp.Copy) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c.Searches++
+	return c.Searches >= MaxSearches
+}

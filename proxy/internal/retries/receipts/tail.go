@@ -1,0 +1,35 @@
+package receipts
+
+import (
+	"context"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// maxTailMiB is how much of a log is read for one retry, in MiB. If more than that follows a copy, the retry's
+// records are stored again.
+const maxTailMiB = 64
+
+// ReadTail carries out a Read verdict for a batch.
+func (r *Table) ReadTail(ctx context.Context, log *upstream.LogView, tail *stamp.Tail, batch []stamp.Record, from int64) error {
+	tail.Begin(batch, from)
+	next, err := log.Read(ctx, from, tail.End(), maxTailMiB, func(h *wire.BatchHeader, raw []byte) {
+		if h.Control() || h.BaseOffset >= tail.End() {
+			return
+		}
+		digests, err := records.StoredDigests(raw, r.seed)
+		if err != nil {
+			tail.Hide(h.BaseOffset + int64(h.LastOffsetDelta) + 1)
+		}
+		for i, one := range digests {
+			tail.Add(h.BaseOffset+int64(i), one)
+		}
+	})
+	if next < tail.End() {
+		tail.Hide(tail.End())
+	}
+	return err
+}

@@ -1,0 +1,150 @@
+package stamping
+
+import (
+	"errors"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+	"github.com/oncegate/oncegate/proxy/internal/retries/writers"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
+)
+
+// A client may have several connections. Its retry often comes over another connection than the first attempt.
+
+// ErrOvertaken ends a connection whose client has sent its requests again over a newer one.
+var ErrOvertaken = errors.New("the client has come back on another connection")
+
+// Register records that the connection belongs to the client with its current user and client id.
+func (s *Step) Register() { s.identity = s.cfg.Writers.Joins(s.client.Digest()) }
+
+// Unregister undoes Register.
+func (s *Step) Unregister() {
+	if s.identity != nil {
+		s.cfg.Writers.Leaves(s.identity)
+		s.identity = nil
+	}
+}
+
+// noteOpened is called for each new open copy of this connection. The caller holds the connection's lock.
+func (s *Step) noteOpened(c *stamp.Copy) {
+	if !s.client.MissesRecorded.Load() {
+		return
+	}
+	if s.openedByDisconnect == nil {
+		s.openedByDisconnect = make(map[*stamp.Copy]bool)
+	}
+	s.openedByDisconnect[c] = true
+}
+
+// isOpenedByDisconnect reports whether a copy is open because this connection has ended. A batch that came
+// over this connection was sent before that, so it can't be the copy's retry.
+func (s *Step) isOpenedByDisconnect(c *stamp.Copy) bool {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	return s.openedByDisconnect[c]
+}
+
+// otherBroker is a connection of the client to another broker, over which it has written to a batch's partition.
+type otherBroker struct {
+	batch int
+	set   *writer.Set
+}
+
+// checkNotOvertaken records that the client writes to p's partitions over this connection. If it has just moved here
+// from other brokers, the result lists those connections. The error is ErrOvertaken if the client has closed this
+// connection, and has written to one of the partitions over a newer one. Then p's retry has come already.
+func (s *Step) checkNotOvertaken(p *step.Request) (others []otherBroker, err error) {
+	before := s.identity.Joined()
+	newest, alone := s.registerWrite(p)
+	if !alone {
+		// The client may have closed another connection, and may now be sending those requests again. Requests
+		// that were read together need only one check, unless a connection has begun to write meanwhile.
+		check := disconnectCheck{reads: s.conn.Reads(), joined: s.identity.Joined()}
+		if check != s.lastCheck {
+			s.lastCheck = check
+			s.checkForDisconnects(p, check.joined != before)
+			s.cfg.Ends.Look()
+		}
+		others = s.formerBrokers(p)
+	}
+	if !newest && s.client.Disconnected.Load() && !p.Acks0 {
+		return nil, ErrOvertaken
+	}
+	return others, nil
+}
+
+// disconnectCheck holds the values of Conn.Reads and Writer.Joined at a check for closed connections.
+type disconnectCheck struct{ reads, joined uint64 }
+
+// checkInterval is the time between two checks of the same connections.
+const checkInterval = 50 * time.Millisecond
+
+// checkForDisconnects checks whether the client has closed any of its connections that write to p's
+// partitions. That includes this one. isNewWriter is set if this connection has just begun to write to one of
+// the partitions.
+func (s *Step) checkForDisconnects(p *step.Request, isNewWriter bool) {
+	now := s.cfg.Clock.Now()
+	for i := range p.Stamps {
+		at := p.Stamps[i].Place
+		for _, link := range s.identity.Beside(topics.Partition{Topic: at.Topic, Index: at.Partition}, isNewWriter, now, int64(checkInterval)) {
+			if other := s.cfg.Clients.Find(link); other != nil {
+				other.Conn.CheckForDisconnect(now, isNewWriter)
+			}
+		}
+	}
+}
+
+// formerBrokers returns the client's connections to other brokers, for each partition of p whose last batch has
+// come over one of them. Two connections to one broker are two programs, so neither waits for the other.
+func (s *Step) formerBrokers(p *step.Request) (all []otherBroker) {
+	for i := range p.Stamps {
+		at := p.Stamps[i].Place
+		if !p.Stamps[i].IsForWriter() {
+			continue
+		}
+		for _, link := range s.identity.Moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.client.Endpoint) {
+			if other := s.cfg.Clients.Find(link); other != nil && s.isOtherBroker(other.Endpoint) {
+				all = append(all, otherBroker{i, other.Writers.(*writer.Set)})
+			}
+		}
+	}
+	return all
+}
+
+// isOtherBroker reports whether an endpoint may lead to another broker than this connection's.
+func (s *Step) isOtherBroker(e *endpoint.Endpoint) bool {
+	isBootstrap := e.Node < 0 || s.client.Endpoint.Node < 0
+	return e != s.client.Endpoint && (!isBootstrap || len(s.cfg.Cluster.Brokers()) > 1)
+}
+
+// registerWrite records that the client writes to p's partitions over this connection. newest is
+// false if the client has written to one of them over a newer connection. alone is false if it
+// has written to one over another connection that may still be open.
+func (s *Step) registerWrite(p *step.Request) (newest, alone bool) {
+	newest, alone = true, true
+	for i := range p.Stamps {
+		at := &p.Stamps[i].Place
+		current := soleWriter{s.identity, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.identity.Joined()}
+		if at.Client == "" || current == s.soleWriter {
+			continue
+		}
+		newestHere, aloneHere := s.identity.Begins(s.client.Link, current.to, s.cfg.Clients.Has)
+		if newestHere && aloneHere {
+			s.soleWriter = current
+		}
+		newest = newest && newestHere
+		alone = alone && aloneHere
+	}
+	return newest, alone
+}
+
+// soleWriter is a partition that a client writes to over one connection only. That stays true until
+// Writer.Joined changes. Remembering it avoids a lock that all connections of the client share.
+type soleWriter struct {
+	writer *writers.Writer
+	to     topics.Partition
+	joined uint64 // read before Writer.Begins, so that no change is missed
+}

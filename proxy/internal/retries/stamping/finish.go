@@ -1,0 +1,243 @@
+package stamping
+
+import (
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/socket/peer"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
+)
+
+// This file finishes the batches in doubt before a client's next ones; see doubts.go.
+
+// finishedChains is what the retries need to know of the chains that a connection has finished.
+type finishedChains struct {
+	unsure   []*stamp.Copy // see noteLeftOut
+	found    []*stamp.Copy // see retry.found; they count only for the request that has waited for them
+	throttle int32         // the next retry passes it on
+}
+
+// finishDoubts waits for the client's other connections where that matters, and then has the writers finish the chains of
+// p's partitions. A batch gets an error if its chain does.
+func (s *Step) finishDoubts(p *step.Request) error {
+	var finishing []int
+	s.lastChain.unsure = s.cfg.Receipts.StillOpen(s.lastChain.unsure)
+	s.lastChain.found = nil
+	for i := range p.Batches {
+		if !isForWriter(p, i) {
+			continue
+		}
+		isFinishing, err := s.takeChain(p, i)
+		if err != nil {
+			return err
+		}
+		if isFinishing {
+			finishing = append(finishing, i)
+		}
+	}
+	if finishing == nil {
+		return nil
+	}
+	for _, i := range finishing {
+		if err := s.set.AwaitAnswers(s.taken[i]); err != nil {
+			return err
+		}
+		if failure := s.set.Failure(s.taken[i]); failure != nil {
+			p.Batches[i].RespondLocally(s.forClient(*failure, s.taken[i].Target))
+		}
+	}
+	s.ask.DoubtTopics()
+	return nil
+}
+
+// takeChain gives the chain for batch i to its writer, and reports whether there was one.
+func (s *Step) takeChain(p *step.Request, i int) (isFinishing bool, err error) {
+	at, w, doubts := p.Stamps[i].Place, s.taken[i], s.cfg.Doubts
+	if s.set.Failure(w) != nil { // the batch fails together with the chain
+		return false, nil
+	}
+	isRetry := sync.OnceValue(func() bool { return !p.Acks0 && s.looksLikeRetry(at, i) })
+	var c chain
+	for isTaken, pause := false, time.Millisecond; !isTaken; pause = writer.NextPause(pause) {
+		if err := s.awaitOpenCopies(at); err != nil {
+			return false, err
+		}
+		if doubts.IsEmpty() {
+			return false, nil
+		}
+		if s.mustWaitForHolders(at, isRetry) {
+			if err := s.conn.Wait(nil, time.After(pause)); s.client.Ctx.Err() != nil {
+				return false, err
+			}
+			continue
+		}
+		doubts.change(at, func(e *placeInDoubt) {
+			isTaken = !slices.ContainsFunc(e.holders, func(h *holder) bool { return h.hasChain })
+			if !isTaken {
+				return
+			}
+			c = doubts.remove(e)
+			for _, h := range e.holders {
+				h.overtaken = h.overtaken || h.set != s.set
+			}
+			if len(c.parts) > 0 {
+				h := e.holderOf(s.set)
+				h.until, h.hasChain = math.MaxUint64, true
+				s.noteHeld(at)
+			}
+		})
+	}
+	if len(c.parts) == 0 {
+		return false, nil
+	}
+	isFinishing = s.mayFinish(c, isRetry)
+	s.conn.Lock()
+	if isFinishing {
+		for _, d := range c.parts {
+			s.set.Add(w, d.part(func(part *writer.Part) { s.finished(at, d, c.since, part) }))
+		}
+		s.set.Send()
+	}
+	until := w.Backlog().Added
+	doubts.change(at, func(e *placeInDoubt) { e.holderOf(s.set).until = until })
+	s.deliver()
+	return isFinishing, nil
+}
+
+// mayFinish reports whether a chain may be sent ahead of the client's next batch. A client on another machine may have
+// been at another Oncegate meanwhile, unless it is still connected, or retries here.
+func (s *Step) mayFinish(c chain, isRetry func() bool) bool {
+	copies := make([]*stamp.Copy, len(c.parts))
+	for n, d := range c.parts {
+		copies[n] = d.copy
+	}
+	if time.Since(c.since) > s.cfg.Doubts.MaxAge || !s.cfg.Receipts.AreInDoubt(copies) {
+		return false
+	}
+	return s.client.Host == peer.Loopback || c.from == s.set || isRetry()
+}
+
+// looksLikeRetry reports whether a record of batch i is equal to one of an open copy. It changes nothing.
+func (s *Step) looksLikeRetry(at stamp.Place, i int) bool {
+	digests, err := s.cfg.Receipts.Digest(s.view.RecordsOf(i))
+	if err != nil {
+		return false
+	}
+	v, _ := s.cfg.Receipts.Submit(stamp.Question{Place: at, Records: digests, Gone: true})
+	return v.Kind != stamp.New
+}
+
+// awaitOpenCopies waits until the open copies of closed connections and of an earlier process are known.
+func (s *Step) awaitOpenCopies(at stamp.Place) error {
+	for !s.cfg.Receipts.Empty() {
+		changed := s.cfg.Receipts.PendingChange(at)
+		if changed == nil {
+			break
+		}
+		if err := s.conn.Wait(changed, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mustWaitForHolders reports whether another writer has to finish first. A new batch waits only for parts that it
+// would overtake for sure. A retry also waits for those in flight. A holder whose leader is overdue is made to give up.
+func (s *Step) mustWaitForHolders(at stamp.Place, isRetry func() bool) (mustWait bool) {
+	var holders []holder
+	s.cfg.Doubts.change(at, func(e *placeInDoubt) {
+		for _, h := range e.holders {
+			holders = append(holders, *h)
+		}
+	})
+	partition := topics.Partition{Topic: at.Topic, Index: at.Partition}
+	for _, h := range holders {
+		b := h.set.BacklogIn(partition)
+		switch {
+		case b.Answered >= h.until:
+			s.cfg.Doubts.release(at, h.set, b.Answered)
+		case h.set == s.set:
+			mustWait = mustWait || h.hasChain
+		case h.hasChain || b.Unsent || isRetry():
+			h.set.Hurry(partition)
+			mustWait = true
+		}
+	}
+	return mustWait
+}
+
+// holdOpen makes the client's other connections aware of a writer's parts. The caller holds the connection's lock.
+func (s *Step) holdOpen(w *writer.Writer) {
+	at := stamp.Place{Client: s.client.Digest(), Topic: w.Topic, Partition: w.Index}
+	s.cfg.Doubts.change(at, func(e *placeInDoubt) {
+		h := e.holderOf(s.set)
+		s.noteHeld(at)
+		h.until = max(h.until, w.Backlog().Added)
+	})
+}
+
+// keepDoubt adds a part to its chain.
+func (s *Step) keepDoubt(at stamp.Place, d doubt, since time.Time) {
+	until := s.set.BacklogIn(topics.Partition{Topic: at.Topic, Index: at.Partition}).Added
+	s.cfg.Doubts.keep(at, d, since, s.set, until)
+	s.cfg.Doubts.mu.Lock()
+	defer s.cfg.Doubts.mu.Unlock()
+	s.noteHeld(at)
+}
+
+// noteHeld remembers a place for Close. The lock of Config.Doubts is held.
+func (s *Step) noteHeld(at stamp.Place) {
+	if s.held == nil {
+		s.held = make(map[stamp.Place]bool)
+	}
+	s.held[at] = true
+}
+
+// finished records the result for a part of a chain.
+func (s *Step) finished(at stamp.Place, d doubt, since time.Time, part *writer.Part) {
+	if part.Together {
+		s.keepDoubt(at, d, since)
+		return
+	}
+	recordFinished(s.cfg.Receipts, d.copy, part)
+	if part.Outcome != core.Stored {
+		return
+	}
+	hadBatch := s.hadBatch(part.To, part.Response, part.Newest)
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	s.lastChain.found = append(s.lastChain.found, d.copy)
+	if !hadBatch {
+		s.lastChain.unsure = append(s.lastChain.unsure, d.copy)
+	}
+	if details := part.Response.Details; details != nil {
+		s.lastChain.throttle = max(s.lastChain.throttle, details.ThrottleMillis)
+	}
+}
+
+// recordFinished tells the receipts what has become of an inherited part.
+func recordFinished(r *receipts.Table, c *stamp.Copy, part *writer.Part) {
+	a := &part.Response
+	switch {
+	case part.Outcome == core.InDoubt: // the log can't be read
+		r.Finished(c, stamp.Taken, step.UnknownOffset)
+	case part.Outcome == core.NotStored, a.BaseOffset >= 0 && a.BaseOffset < a.LogStartOffset:
+		r.Deleted(c)
+	default:
+		r.Finished(c, stamp.Stored, a.BaseOffset)
+	}
+}
+
+// Close is called after the writers are closed.
+func (s *Step) Close() {
+	for at := range s.held {
+		s.cfg.Doubts.release(at, s.set, math.MaxUint64)
+	}
+}

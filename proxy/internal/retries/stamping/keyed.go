@@ -1,0 +1,79 @@
+package stamping
+
+import (
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
+)
+
+// On a topic with a rule, package keying gets the records that remain after LeaveOutRetries, and chooses their
+// slot. If one of the values has no id, only a receipt can recognise its retry. So such a batch can become an
+// open copy, too.
+//
+// Other writers may fill the batch's slot with the records that have ids, and they rely on the size of the
+// batch in it. So the copy gets the state Taken: its retry reads the slot, and never writes into it. For the
+// same reason the copy is not in the journal, since the next process would write it again.
+
+// InSlot implements keying.Receipts.
+func (s *Step) InSlot(part *writer.Part, written []byte) {
+	var digests []stamp.Record
+	if written != nil {
+		digests, _ = s.cfg.Receipts.Digest(written) // nil if it can't be read
+	}
+	p := part.Request
+	st := &p.Stamps[part.Index]
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if !s.cfg.Stamp {
+		return
+	}
+	st.Slot, st.Sent, st.InSlot = stamp.Slot(part.Stamp), true, true
+	st.State, st.Offset = stamp.Taken, step.UnknownOffset
+	st.Location = receipts.Location{Before: part.Before, Near: part.Near}
+	if digests != nil {
+		st.Records = digests
+	}
+	if s.client.MissesRecorded.Load() { // nobody waits for this connection's lock any more
+		s.ReadMissed(s.missOne(p, part.Index))
+	}
+}
+
+// OutOfSlot implements keying.Receipts.
+func (s *Step) OutOfSlot(part *writer.Part) {
+	st := &part.Request.Stamps[part.Index]
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if st.InSlot {
+		s.cfg.Receipts.Unstamped(&st.Batch)
+		st.InSlot, st.Records = false, nil
+	}
+}
+
+// FollowRules undoes the decisions on the batches of p that package keying has refused, or has not taken after all.
+func (s *Step) FollowRules(p *step.Request) {
+	for i := range p.Stamps {
+		b, st := &p.Batches[i], &p.Stamps[i]
+		switch {
+		case !st.IsForWriter():
+		case b.Disposition == step.Local && b.Response.ErrorCode != wire.None:
+			s.conn.Lock()
+			renumberRecordErrors(b.Response.Details, st.Claims)
+			s.unstamp(st)
+			s.conn.Unlock()
+		case b.Disposition == step.Untracked && !b.Shortened && !s.wants(p, i):
+			s.leaveUnstamped(p, i)
+		}
+	}
+}
+
+// renumberRecordErrors changes the indexes in an error, so that they refer to the client's batch instead of
+// the shortened one.
+func renumberRecordErrors(d *wire.Details, claims []stamp.Claim) {
+	if d == nil || d.Partition == nil || claims == nil {
+		return
+	}
+	remaining := step.IndexesOf(claims, false)
+	*d.Partition = *wire.Refused(*d.Partition, remaining).Details.Partition
+}

@@ -1,0 +1,99 @@
+package stamping
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"sync"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/store/journal"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
+)
+
+// Recover finishes the batches that were in flight when the previous process was killed. It does so with writers that
+// have no client, so the batches are stored even if their clients never come back. Those that only their client's return
+// may send become a chain in doubt. If ctx ends first, the remaining batches stay in the journal for the next process.
+//
+// A recovered producer id only finishes its batches. The journal may not know its last sequence number.
+func Recover(ctx context.Context, cfg *Config, writers *writer.Config, known *topics.Table, recovered receipts.Recovered) {
+	if len(recovered) == 0 {
+		return
+	}
+	set := writer.Unattended(ctx, writers, known)
+	defer set.Close()
+	places := slices.SortedFunc(maps.Keys(recovered), func(a, b stamp.Place) int {
+		return cmp.Or(cmp.Compare(a.Client, b.Client), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	var sending sync.WaitGroup
+	for _, at := range places {
+		sending.Go(func() {
+			sendLeft(ctx, cfg, set, at, recovered[at])
+			if ctx.Err() == nil {
+				keepLeft(cfg, set, at, recovered[at])
+			}
+		})
+	}
+	sending.Wait()
+}
+
+// sendLeft sends the batches of one client and partition, as far as their notes allow. It gives up when the earlier
+// process would have.
+func sendLeft(ctx context.Context, cfg *Config, set *writer.Set, at stamp.Place, all []receipts.Unread) {
+	var parts []*writer.Part
+	var first receipts.Left
+	for _, u := range all {
+		left := receipts.LeftOf(u)
+		if !left.Sends {
+			continue
+		}
+		if parts == nil {
+			first = left
+		}
+		parts = append(parts, doubtLeft(left).part(func(part *writer.Part) {
+			if part.Outcome == core.Stored {
+				cfg.Stats.Rescued.Add(1)
+			}
+			if !part.Together && ctx.Err() == nil {
+				recordFinished(cfg.Receipts, left.Copy, part)
+			}
+		}))
+	}
+	if parts == nil {
+		return
+	}
+	to := writer.Target{Partition: topics.Partition{Topic: at.Topic, Index: at.Partition}, Name: first.Topic.Name, TopicID: first.Topic.ID, Version: recoveryVersion}
+	if err := set.Finish(to, parts, first.SentAt); err != nil && ctx.Err() == nil {
+		cfg.Log.Warn("could not send a batch again that was in flight when Oncegate was killed; it is stored if its client sends it again",
+			zap.String("topic", to.Name), zap.Int32("partition", at.Partition), zap.Error(err))
+	}
+}
+
+// recoveryVersion is the first version of Produce that takes every codec.
+const recoveryVersion = 7
+
+func doubtLeft(left receipts.Left) doubt {
+	return doubt{left.Copy, bytes.Clone(left.Batch), receipts.Location{Before: left.Position.Before(), Near: step.UnknownOffset}}
+}
+
+// keepLeft opens the copies of one client and partition. Until then, that client's batches wait.
+func keepLeft(cfg *Config, set *writer.Set, at stamp.Place, all []receipts.Unread) {
+	for _, u := range all {
+		left := receipts.LeftOf(u)
+		if left.Position != journal.Alone && cfg.Receipts.AreInDoubt([]*stamp.Copy{left.Copy}) {
+			cfg.Doubts.keep(at, doubtLeft(left), left.SentAt, set, 0)
+		}
+	}
+	cfg.Doubts.release(at, set, 0)
+	for _, u := range all {
+		cfg.Receipts.Keep(u)
+	}
+}

@@ -1,0 +1,41 @@
+package stamping
+
+import (
+	"context"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/resolver"
+)
+
+// If a retry has only some records of its first attempt, the log has to show what the slot holds. The connection waits
+// meanwhile, and each MiB takes a round trip. So the search first looks where the batch most likely is.
+
+// search reads from the log what the slot of copy c holds.
+func (s *Step) search(r *retry, c *stamp.Copy) error {
+	part := &s.view.Partitions[r.index]
+	find := func(ctx context.Context, search kafkalog.Search) (kafkalog.Found, error) {
+		return s.find(ctx, r, c, search)
+	}
+	return s.cfg.Receipts.Search(s.client.Ctx, c, s.client.Topics.Name(part.Topic, part.TopicID), find, s.client.Log())
+}
+
+// find looks for the batch in the slot of copy c.
+func (s *Step) find(ctx context.Context, r *retry, c *stamp.Copy, search kafkalog.Search) (found kafkalog.Found, err error) {
+	log := s.ask.LogOf(&s.view.Partitions[r.index])
+	search.Likely = time.UnixMilli(c.Oldest())
+	if search.From >= 0 { // it is known only after a broker's response, so no write is in flight
+		search.Reach = resolver.Written
+		return log.Find(ctx, search)
+	}
+	near := search
+	near.From, near.Reach = s.cfg.Receipts.Near(c), resolver.Written
+	if near.From >= 0 {
+		found, err = log.Find(ctx, near)
+		if found.Batch != nil || err != nil {
+			return found, err
+		}
+	}
+	return log.Find(ctx, search) // by time, since the log may have been truncated
+}

@@ -1,0 +1,174 @@
+package stamping
+
+import (
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/socket/peer"
+	"github.com/oncegate/oncegate/internal/store/journal"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/internal/writer"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
+)
+
+// Stamped implements writer.Owner. It notes the batch in the journal, before it is sent.
+func (s *Step) Stamped(part *writer.Part) {
+	p := part.Request
+	if p.Acks0 || !s.cfg.Stamp { // a client with acks=0 never retries, so it needs no receipts
+		return
+	}
+	st := &p.Stamps[part.Index]
+	st.Slot, st.Sent = stamp.Slot(part.Stamp), true
+	st.Location = receipts.Location{Before: part.Before, Near: part.Near}
+	if s.cfg.Journal != nil {
+		// After a kill, the next process may send the batch again only for a client on this machine. Another
+		// client may come back through another Oncegate, and write newer values there.
+		mayResend := s.client.Host == peer.Loopback && !s.client.SASLPassthrough.Load()
+		topic := receipts.Topic{Name: part.To.Name, ID: part.To.TopicID}
+		if topic.ID == [16]byte{} {
+			topic = s.client.Topics.Describe([]byte(topic.Name), topic.ID)
+		}
+		at := journal.InChain(part.Before)
+		if !part.IsAlone {
+			at |= journal.Dependent
+		}
+		s.cfg.Receipts.Sending(&st.Batch, at, topic, time.Now().UnixMilli(), mayResend, part.Batch, part.Chunk)
+	}
+	if s.client.MissesRecorded.Load() { // nobody waits for this connection's lock any more
+		s.ReadMissed(s.missOne(p, part.Index))
+	}
+}
+
+// Unstamped implements writer.Owner.
+func (s *Step) Unstamped(part *writer.Part) {
+	if !part.Request.Acks0 {
+		s.cfg.Receipts.Unstamped(&part.Request.Stamps[part.Index].Batch)
+	}
+}
+
+// Settle records the writer's result for a batch, and sets the batch's response.
+func (s *Step) Settle(part *writer.Part) {
+	p, i := part.Request, part.Index
+	b, st := &p.Batches[i], &p.Stamps[i]
+	b.HasLocalResponse, b.Response = true, part.Response
+	if part.Outcome != core.Stored {
+		s.settleFailed(part)
+		return
+	}
+	offset := part.Response.BaseOffset
+	if part.Origin != core.Filtered {
+		s.watchAcknowledged(part)
+	}
+	if part.Skipped < part.Header().RecordCount {
+		s.acknowledge(st, part.WrittenAt, part.Batch)
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if st.Sent {
+		s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Stored, part.WrittenAt)
+	}
+	switch {
+	case st.Claims == nil:
+	case offset < 0:
+		b.Response.BaseOffset = step.UnknownOffset
+	default:
+		b.Response.BaseOffset = s.cfg.Receipts.Offset(st.Claims, offset)
+	}
+}
+
+// settleFailed does the work of Settle for a batch whose client gets no success.
+func (s *Step) settleFailed(part *writer.Part) {
+	p, i := part.Request, part.Index
+	b, st := &p.Batches[i], &p.Stamps[i]
+	s.conn.Lock()
+	if st.Claims != nil && b.Response.Details != nil && b.Response.Details.Partition != nil && !part.Together {
+		throttle := b.Response.Details.ThrottleMillis
+		b.Response = wire.Refused(*b.Response.Details.Partition, step.IndexesOf(st.Claims, false))
+		b.Response.Details.ThrottleMillis = throttle
+	}
+	switch {
+	case !st.Sent:
+	case st.InSlot && !part.Lost: // its write was answered, so a search need not wait for it
+		st.Offset = st.Location.Near
+	case st.InSlot:
+	case part.Outcome == core.NotStored:
+		s.cfg.Receipts.Refused(&st.Batch)
+	default:
+		s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Unknown, step.UnknownOffset)
+	}
+	missed := s.missOne(p, i)
+	open := st.Copy
+	s.conn.Unlock()
+	s.ReadMissed(missed)
+	if part.Together && part.Outcome == core.InDoubt && open != nil {
+		s.keepDoubt(st.Place, doubtOf(part, open), time.Now())
+	}
+	if part.Origin != core.Filtered || part.Together { // the filter's own errors are about the client's sequence numbers
+		b.Response = s.forClient(b.Response, part.To)
+	}
+}
+
+// forClient learns from an error, and returns what the client gets for it. The client knows nothing of stamps. So
+// instead of an error about them, it gets a retriable error.
+func (s *Step) forClient(a wire.PartitionResponse, to writer.Target) wire.PartitionResponse {
+	switch m := produceerr.OfCode(a.ErrorCode); {
+	case m.Cause == produceerr.NoTopic:
+		s.client.TopicUnknown(&wire.ProduceResponsePartition{Topic: []byte(to.Name)})
+	case m.AboutSequences():
+		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", a.ErrorCode))
+		return step.Failure(wire.NotEnoughReplicas)
+	case refusesStamps(m.Cause):
+		s.stopStamping(m.Cause, to.Topic)
+		return step.Failure(wire.NotEnoughReplicas)
+	}
+	if a.Details != nil && a.Details.Brokers != nil {
+		a.Details = s.withOwnAddresses(*a.Details)
+	}
+	return a
+}
+
+// withOwnAddresses replaces the brokers' addresses in the details of an error, or else removes them.
+func (s *Step) withOwnAddresses(d wire.Details) *wire.Details {
+	const withAddresses = 10 // the version of Produce
+	response := wire.AppendResponse(make([]byte, frame.LengthPrefix), 0, &kmsg.ProduceResponse{Version: withAddresses, Brokers: d.Brokers})
+	d.Brokers = nil
+	response, err := s.Rewrite(withAddresses, response)
+	if err != nil {
+		return &d
+	}
+	if resp, err := wire.DecodeResponse(int16(kmsg.Produce), withAddresses, response[frame.LengthPrefix:]); err == nil {
+		d.Brokers = resp.(*kmsg.ProduceResponse).Brokers
+	}
+	return &d
+}
+
+// refusesStamps reports whether an error may mean that the broker accepts no stamped batch, whatever its
+// producer id.
+func refusesStamps(cause produceerr.Cause) bool {
+	return cause == produceerr.UserStamps || cause == produceerr.TopicStamps
+}
+
+// stopStamping turns stamps off for the connection or the topic, after an error for which refusesStamps is true.
+// The client's retry is then forwarded unchanged, and gets the broker's own response.
+func (s *Step) stopStamping(cause produceerr.Cause, topic uint32) {
+	switch cause {
+	case produceerr.UserStamps:
+		s.ask.StopStamping("they refuse batches with a producer id from this user")
+	case produceerr.TopicStamps:
+		s.client.Topics.RefuseStamps(topic)
+		s.client.Notice(notices.Notice{
+			What:   "a topic takes no batches with a producer id; batches without one are forwarded without protection",
+			Remedy: "set the topic's message.format.version to 0.11 or later, and restart Oncegate",
+			Topic:  s.client.Topics.NameOf(topic),
+		})
+	}
+}

@@ -1,0 +1,175 @@
+// Package writers tracks the connections over which a client without a producer id writes to a
+// partition. It does not depend on sessions.
+package writers
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+)
+
+// Writer is one client: all connections with the same user, client id and host. Receipts identify
+// clients in the same way.
+type Writer struct {
+	connections int // guarded by Table.mu
+	plain       atomic.Bool
+	joined      atomic.Uint64
+
+	mu     sync.Mutex
+	writes map[topics.Partition]writing
+}
+
+// Plain reports whether the client has written without a producer id.
+func (w *Writer) Plain() bool { return w.plain.Load() }
+
+// Joined returns a counter. It rises whenever one of the client's connections begins to write to a partition
+// that another one has written to.
+func (w *Writer) Joined() uint64 { return w.joined.Load() }
+
+// writing holds the connections over which a client writes to a partition without a producer
+// id.
+type writing struct {
+	newest dedup.Link
+	others []dedup.Link // older ones; some may be closed
+	broker any          // the broker of the last write; known only while others is not empty
+	listed int64        // when Beside has last returned the connections
+}
+
+// Table holds the clients that have a connection, and those that may have one. A connection is
+// anonymous until its first request. It may then turn out to belong to a client whose other connections
+// are all closed.
+type Table struct {
+	mu        sync.Mutex
+	all       map[string]*Writer
+	anonymous int
+	idle      int // writers without a connection
+}
+
+// maxIdle is how many clients without a connection are remembered.
+const maxIdle = 10_000
+
+// MaxPartitions is how many partitions of a client are remembered. A client may name
+// partitions that don't exist.
+const MaxPartitions = 10_000
+
+// Arrives counts a new connection. It is anonymous until Joins.
+func (ws *Table) Arrives() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.anonymous++
+}
+
+// Departs forgets an anonymous connection.
+func (ws *Table) Departs() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.removeAnonymous()
+}
+
+// Joins records which client an anonymous connection belongs to, and returns that client.
+func (ws *Table) Joins(client string) *Writer {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w := ws.all[client]
+	switch {
+	case w == nil:
+		w = &Writer{writes: make(map[topics.Partition]writing)}
+		if ws.all == nil {
+			ws.all = make(map[string]*Writer)
+		}
+		ws.all[client] = w
+	case w.connections == 0:
+		ws.idle--
+	}
+	w.connections++
+	ws.removeAnonymous()
+	return w
+}
+
+// Leaves makes a client's connection anonymous again.
+func (ws *Table) Leaves(w *Writer) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.anonymous++
+	w.connections--
+	if w.connections == 0 {
+		ws.idle++
+	}
+}
+
+// removeAnonymous removes an anonymous connection. It forgets all clients without a connection if this
+// was the last anonymous one, or if there are more than maxIdle of them. The caller holds mu.
+func (ws *Table) removeAnonymous() {
+	ws.anonymous--
+	if ws.idle == 0 || (ws.anonymous > 0 && ws.idle <= maxIdle) {
+		return
+	}
+	for client, w := range ws.all {
+		if w.connections == 0 {
+			delete(ws.all, client)
+		}
+	}
+	ws.idle = 0
+}
+
+// Begins records that a connection writes to a partition. newest is false if a newer connection has
+// written to it. alone is false if another connection has written to it and may still be open.
+func (w *Writer) Begins(link dedup.Link, to topics.Partition, open func(dedup.Link) bool) (newest, alone bool) {
+	w.plain.Store(true)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	at, known := w.writes[to]
+	if at.newest == link && len(at.others) == 0 {
+		return true, true
+	}
+	closed := func(l dedup.Link) bool { return !open(l) }
+	switch {
+	case !known:
+		if len(w.writes) >= MaxPartitions {
+			clear(w.writes)
+			w.joined.Add(1) // an overlap in a forgotten partition would not be counted
+		}
+	case at.newest != link && !slices.Contains(at.others, link):
+		at.others = slices.DeleteFunc(append(at.others, min(at.newest, link)), closed)
+		w.joined.Add(1)
+	case closed(at.others[0]):
+		at.others = slices.DeleteFunc(at.others, closed)
+	}
+	if len(at.others) == 0 {
+		at.broker = nil
+	}
+	at.newest = max(at.newest, link)
+	w.writes[to] = at
+	return at.newest == link, len(at.others) == 0
+}
+
+// Moves records the broker through which the client writes to a partition. If the broker may have
+// changed, it returns the partition's connections. Brokers are compared with ==.
+func (w *Writer) Moves(to topics.Partition, broker any) []dedup.Link {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	at := w.writes[to]
+	if len(at.others) == 0 || at.broker == broker {
+		return nil
+	}
+	at.broker = broker
+	w.writes[to] = at
+	return append(slices.Clone(at.others), at.newest)
+}
+
+// Beside returns the connections that write to a partition, if there are several. Unless always is set,
+// it returns nil until pause has passed since it last returned them.
+func (w *Writer) Beside(to topics.Partition, always bool, now, pause int64) []dedup.Link {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	at := w.writes[to]
+	if len(at.others) == 0 || !always && now-at.listed < pause {
+		return nil
+	}
+	at.listed = now
+	w.writes[to] = at
+	return append(slices.Clone(at.others), at.newest)
+}

@@ -1,0 +1,132 @@
+package proxytest
+
+import (
+	"bytes"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/wait"
+)
+
+// Ruled returns a change that sets these rules. They are for the tests' topic unless they name others.
+func Ruled(rules ...keyed.Rule) func(*proxy.Config) {
+	return func(c *proxy.Config) {
+		c.Keys.Window, c.Keys.Bytes, c.Keys.Rules = time.Hour, 1<<20, nil
+		for _, r := range rules {
+			if r.Topics == "" {
+				r.Topics = Topic
+			}
+			if r.Parts != "" {
+				r.By = records.ByParts
+			}
+			c.Keys.Rules = append(c.Keys.Rules, r)
+		}
+	}
+}
+
+// InBothStores runs a test with keys in memory, and in a shared store. The test adds store to its changes.
+func InBothStores(t *testing.T, test func(t *testing.T, store func(*proxy.Config))) {
+	t.Parallel()
+	t.Run("in memory", func(t *testing.T) {
+		t.Parallel()
+		test(t, func(*proxy.Config) {})
+	})
+	t.Run("shared", func(t *testing.T) {
+		t.Parallel()
+		test(t, Sharing(t, redis.Start(t)))
+	})
+}
+
+// Sharing returns a change that keeps keys in a shared store.
+func Sharing(t *testing.T, server *redis.Server) func(*proxy.Config) {
+	return func(c *proxy.Config) {
+		ByHeader(c)
+		store, err := keystore.Open(keystore.Config{Addresses: []string{server.Addr}, Window: c.Keys.Window, Bytes: c.Keys.Bytes, Log: zap.NewNop(), Timeout: wait.Limit})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Keys.Store = store
+	}
+}
+
+// ByHeader gives Topic a rule: the header "id" holds a record's id.
+func ByHeader(c *proxy.Config) {
+	c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: Topic, By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
+}
+
+// NewKeyedRig returns a rig where the content of a message is its key. So each letter in a test
+// is a key.
+func NewKeyedRig(t *testing.T, change ...func(*proxy.Config)) *Rig {
+	t.Helper()
+	return NewRig(t, append([]func(*proxy.Config){ByContent}, change...)...)
+}
+
+// ByContent gives Topic a rule: a record's content is its id.
+func ByContent(c *proxy.Config) {
+	c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: "ord*", By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20}
+}
+
+// StrictRig is a rig whose broker refuses records with the value "!", and batches beyond a size.
+type StrictRig struct {
+	*Rig
+	Produces, Questions, TooLarge atomic.Int32
+}
+
+func NewStrictRig(t *testing.T, maxBytes int, change ...func(*proxy.Config)) *StrictRig {
+	broker, r := NewBroker(t), new(StrictRig)
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+		h, _ := wire.ParseRequestHeader(x.Request)
+		if x.Key == kmsg.Metadata && string(h.ClientID) == "test" {
+			r.Questions.Add(1)
+		}
+		var asked wire.Produce
+		if x.Key != kmsg.Produce || asked.Peek(x.Request) != nil {
+			x.Pass()
+			return
+		}
+		r.Produces.Add(1)
+		codes := make([]int16, len(asked.Partitions))
+		for i := range codes {
+			if raw := asked.Records(x.Request, i); len(raw) > maxBytes {
+				codes[i] = wire.MessageTooLarge
+				r.TooLarge.Add(1)
+			} else if bytes.Contains(raw[wire.BatchHeaderLen:], []byte("\x02!\x02\x04id")) {
+				codes[i] = wire.InvalidRecord
+			}
+		}
+		x.Request = asked.AppendSplit(nil, x.Request, func(i int) bool { return codes[i] == 0 })
+		if asked.Acks == 0 {
+			x.Send()
+			return
+		}
+		var told wire.ProduceResponse
+		answer := x.Forward()
+		if told.Peek(h.Version, answer) == nil {
+			x.Answer(asked.AppendMerged(nil, &told, answer, func(i int) (wire.PartitionResponse, bool) {
+				return wire.PartitionResponse{ErrorCode: codes[i], BaseOffset: -1, LogAppendTime: -1}, codes[i] != 0
+			}))
+		}
+	}))
+	r.Rig = NewRigThrough(t, broker, addr, append([]func(*proxy.Config){ByHeader}, change...)...)
+	return r
+}
+
+// Wherever runs a test with each place for keys.
+func Wherever(t *testing.T, test func(t *testing.T, store func(*proxy.Config))) {
+	InBothStores(t, test)
+	t.Run("with a journal", func(t *testing.T) {
+		t.Parallel()
+		test(t, func(c *proxy.Config) { c.Keys.Journal.Dir, c.Keys.Journal.Log = t.TempDir(), zap.NewNop() })
+	})
+}
