@@ -13,7 +13,7 @@ import (
 func listed(t *testing.T, broker, topic, args string) string {
 	t.Helper()
 	run := runAuditWith(t, append([]string{"--brokers", broker, "--topic", topic}, strings.Fields(args)...)...)
-	if run.code != auditFound || !strings.Contains(run.stderr, "topic "+topic+": records:") {
+	if run.code != 1 || !strings.Contains(run.stderr, "topic "+topic+": records:") {
 		t.Fatalf("%s: exit code %d\n%s", args, run.code, run.stderr)
 	}
 	return run.stdout
@@ -52,7 +52,7 @@ func TestAuditListsDuplicates(t *testing.T) {
 	for args, want := range map[string]string{
 		"--list xml": "write csv, or jsonl", "--list csv --json": "write only --list jsonl", "--list csv --suggest": "no effect", "--with-content": "needs --list",
 	} {
-		if run := runAuditWith(t, strings.Fields("--brokers "+broker+" --topic payments "+args)...); run.code != auditFailed || !strings.Contains(run.stderr, want) {
+		if run := runAuditWith(t, strings.Fields("--brokers "+broker+" --topic payments "+args)...); run.code != 2 || !strings.Contains(run.stderr, want) {
 			t.Errorf("%s: %+v", args, run)
 		}
 	}

@@ -79,7 +79,7 @@ func TestAuditLogsIn(t *testing.T) {
 	}
 	t.Run("suggest", func(t *testing.T) {
 		checkWith(t, k.settings()...)
-		if run := runAuditWith(t, "--topic", "ord*", "--suggest"); run.code != suggestedNone || !strings.Contains(run.stdout, "orders") {
+		if run := runAuditWith(t, "--topic", "ord*", "--suggest"); run.code != 1 || !strings.Contains(run.stdout, "orders") {
 			t.Errorf("%+v", run)
 		}
 	})

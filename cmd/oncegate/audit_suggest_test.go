@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/auditing"
 )
 
 // suggestBroker has two topics with ids, of which one is repeated after two hours, and an empty one.
@@ -66,7 +66,7 @@ func TestSuggestCommand(t *testing.T) {
 
 	t.Setenv("IDEMPOTENCY_WINDOW", "90m")
 	run := runAuditWith(t, "--suggest", "--brokers", broker, "--topic", "empty,nope,pay-eu", "--json")
-	var got suggestions
+	var got auditing.Suggestions
 	if err := json.Unmarshal([]byte(run.stdout), &got); err != nil {
 		t.Fatal(err)
 	}
@@ -78,14 +78,7 @@ func TestSuggestCommand(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var out bytes.Buffer
-	if code := runAudit(ctx, []string{"--suggest", "--brokers", broker, "--topic", "pay-eu"}, &out, &out); code != 2 {
+	if code := auditing.Audit(ctx, []string{"--suggest", "--brokers", broker, "--topic", "pay-eu"}, &out, &out); code != 2 {
 		t.Errorf("cancelled: exit code %d\n%s", code, &out)
-	}
-}
-
-func TestSuggestKnowsTheDefaultWindow(t *testing.T) {
-	t.Parallel()
-	if cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1"}); err != nil || cfg.IdempotencyWindow != defaultIDWindow {
-		t.Errorf("the default is %v (%v)", cfg.IdempotencyWindow, err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
-	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/auditing"
 	"github.com/oncegate/oncegate/internal/audit/scan"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -29,7 +29,7 @@ func runAuditWith(t *testing.T, args ...string) auditRun {
 	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
-	code := runAudit(ctx, args, &stdout, &stderr)
+	code := auditing.Audit(ctx, args, &stdout, &stderr)
 	return auditRun{code, stdout.String(), stderr.String()}
 }
 
@@ -180,30 +180,8 @@ func TestAuditIsCancelled(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	var stdout, stderr bytes.Buffer
-	if code := runAudit(ctx, []string{"--brokers", brokers, "--topic", "orders"}, &stdout, &stderr); code != 2 {
+	if code := auditing.Audit(ctx, []string{"--brokers", brokers, "--topic", "orders"}, &stdout, &stderr); code != 2 {
 		t.Errorf("the exit code is %d, stderr %s", code, &stderr)
-	}
-}
-
-// Offsets that compaction removed count as read.
-func TestProgress(t *testing.T) {
-	var out bytes.Buffer
-	p := newProgress(&out, 200)
-	p.every = 0
-	p.read(&audit.Batch{Partition: 0, BaseOffset: 100, LastOffset: 149})
-	p.read(&audit.Batch{Partition: 1, BaseOffset: 0, LastOffset: 9})
-	p.read(&audit.Batch{Partition: 0, BaseOffset: 180, LastOffset: 189})
-	p.comparing()
-	p.end()
-	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-	if len(lines) != 4 || !strings.HasPrefix(lines[0], " 25%  50 of 200") && !strings.HasPrefix(lines[0], "25%  50 of 200") || !strings.HasPrefix(lines[2], " 50%  100 of 200 offsets") {
-		t.Errorf("progress is\n%s", &out)
-	}
-	out.Reset()
-	p.terminal = true
-	p.read(&audit.Batch{Partition: 1, BaseOffset: 10, LastOffset: 109})
-	if got := out.String(); !strings.HasPrefix(got, "\r[##############################] 100%  200 of 200") {
-		t.Errorf("the bar is %q", got)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -51,8 +52,8 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 	live := set.Bool("live", false, "without kafka: only ask whether Oncegate listens")
 	started := set.Bool("startup", false, "without kafka: ask as the startup probe of a sidecar does")
 	strict := set.Bool("strict", false, "without kafka: also fail if a broker, the store or the Schema Registry can't be used")
-	var cluster clusterFlags
-	cluster.addTo(set, "with kafka: ")
+	var cluster setup.ClusterFlags
+	cluster.AddTo(set, "with kafka: ")
 	kafka := strings.EqualFold(args[0], "kafka")
 	if kafka {
 		args = args[1:]
@@ -85,7 +86,7 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		fmt.Fprintf(stderr, "oncegate check: %v\n'oncegate check -h' says how to use it\n", err)
 		return 2
 	}
-	report := checkKafka(ctx, cluster.environ())
+	report := checkKafka(ctx, cluster.Environ())
 	if *asJSON {
 		out := json.NewEncoder(stdout)
 		out.SetIndent("", "  ")
@@ -129,7 +130,7 @@ func checkKafka(ctx context.Context, environ []string) *check.Report {
 		return report
 	}
 	checkStamps(bool(cfg.Stamp), peer.Probe(), report)
-	if up := upstreamConfig(&cfg, zap.NewNop()); up.Check() == nil {
+	if up := setup.Upstream(&cfg, zap.NewNop()); up.Check() == nil {
 		plan := planOf(&cfg, report)
 		if plan.Registry != nil {
 			defer plan.Registry.Close()
@@ -233,7 +234,7 @@ func planOf(cfg *config.Config, report *check.Report) check.Plan {
 			Deliveries:      r.Deliveries,
 		})
 	}
-	plan.Registry, _ = registryForRules(cfg, zap.NewNop(), func(string) {}) // fileFaults has reported what is wrong
+	plan.Registry, _ = setup.RegistryForRules(cfg, zap.NewNop(), func(string) {}) // fileFaults has reported what is wrong
 	return plan
 }
 

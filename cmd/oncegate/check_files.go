@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/credentials"
 )
@@ -20,7 +21,7 @@ import (
 // returns the errors that would stop the proxy, and passes the others to warn. It sends and writes
 // nothing.
 func fileFaults(cfg *config.Config, warn func(string)) (faults config.Faults) {
-	log, up := zap.NewNop(), upstreamConfig(cfg, zap.NewNop())
+	log, up := zap.NewNop(), setup.Upstream(cfg, zap.NewNop())
 	_, listenErr := clientNetwork(cfg, log)
 	all := []error{up.Check(), listenErr}
 	if cas := cfg.TokenCAs(log); cas != nil {
@@ -40,7 +41,7 @@ func fileFaults(cfg *config.Config, warn func(string)) (faults config.Faults) {
 		_, err := storeConfig(cfg, log)
 		all = append(all, err)
 	}
-	registry, err := registryForRules(cfg, log, warn)
+	registry, err := setup.RegistryForRules(cfg, log, warn)
 	if registry != nil {
 		registry.Close()
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config/input"
 )
 
@@ -28,7 +29,7 @@ func runDemo(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case err != nil:
 		return 2
 	}
-	if err := refuseExtraArguments(flags); err != nil {
+	if err := setup.RefuseExtraArguments(flags); err != nil {
 		fmt.Fprintf(stderr, "oncegate demo: %v\n", err)
 		return 2
 	}
@@ -99,7 +100,7 @@ Ctrl-C ends the demo.
 // demoProgress returns a function that shows progress. On a terminal it updates the line in place.
 // Elsewhere it prints one line for each scenario.
 func demoProgress(w io.Writer) demo.Progress {
-	terminal := isTerminal(w)
+	terminal := setup.IsTerminal(w)
 	return func(scenario string, acked, total, lost int) {
 		text := fmt.Sprintf("  %-36s%4d payments, %2d acknowledgements lost", scenario, acked, lost)
 		switch {

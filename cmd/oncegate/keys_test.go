@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/kafka/records"
@@ -69,25 +69,12 @@ func TestWatchKeyRules(t *testing.T) {
 	})
 }
 
-// The rules and the audit take the same headers for marks of a new delivery.
 func TestDeliveryHeaders(t *testing.T) {
 	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "try")
 	t.Setenv("UPSTREAM_BROKERS", "a:1")
 	cfg, _, err := config.Load(append(os.Environ(), "IDEMPOTENCY_KEYS=a header:id enforce"))
 	if err != nil || keyConfig(&cfg, zap.NewNop()).Rules[0].Deliveries != "try" {
 		t.Errorf("%+v, %v", cfg.IdempotencyKeys, err)
-	}
-	for flags, want := range map[string]string{
-		"--by header:id": "try", "--by header:id --delivery-headers b,a": "a,b", "--by content": "",
-		"--delivery-headers a": "error", "--by header:id --delivery-headers a;b": "error",
-	} {
-		got := "error"
-		if f, err := parseAuditFlags(strings.Fields("--topic t "+flags), io.Discard); err == nil {
-			got = string(f.options.Deliveries)
-		}
-		if got != want {
-			t.Errorf("%s: %q, want %q", flags, got, want)
-		}
 	}
 }
 
@@ -128,10 +115,10 @@ func TestARegistryThatCanNotBeUsed(t *testing.T) {
 	}
 	checkWith(t, "UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS_FILE="+file, "SCHEMA_REGISTRY_URL=https://127.0.0.1:1", "SCHEMA_REGISTRY_TLS_CA_FILE="+file)
 	cfg, warned := load("a key observe"), ""
-	if registry, err := registryForRules(cfg, zap.NewNop(), func(text string) { warned = text }); registry != nil || err != nil || !strings.Contains(warned, "TLS_CA_FILE") {
+	if registry, err := setup.RegistryForRules(cfg, zap.NewNop(), func(text string) { warned = text }); registry != nil || err != nil || !strings.Contains(warned, "TLS_CA_FILE") {
 		t.Errorf("%v, %v, %q", registry, err, warned)
 	}
-	if _, err := registryForRules(load("a avro:id enforce"), zap.NewNop(), nil); err == nil {
+	if _, err := setup.RegistryForRules(load("a avro:id enforce"), zap.NewNop(), nil); err == nil {
 		t.Error("a rule with avro: starts")
 	}
 	core, logs := observer.New(zap.InfoLevel)

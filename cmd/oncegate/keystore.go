@@ -3,6 +3,7 @@ package main
 import (
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/internal/store/keystore"
@@ -37,7 +38,7 @@ func storeConfig(cfg *config.Config, log *zap.Logger) (shared keystore.Config, e
 		Master:    store.Master,
 		Database:  store.Database,
 		User:      cfg.IdempotencyStoreUser,
-		Password:  secret(cfg.IdempotencyStorePassword, cfg.IdempotencyStorePasswordFile),
+		Password:  setup.Secret(cfg.IdempotencyStorePassword, cfg.IdempotencyStorePasswordFile),
 		Window:    cfg.IdempotencyWindow,
 		Bytes:     int64(cfg.IdempotencyBytes),
 		Log:       log,

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/auditing"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config/input"
 )
 
@@ -75,9 +77,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case "demo":
 		return runDemo(ctx, args[1:], stdout, stderr)
 	case "audit":
-		return runAudit(ctx, args[1:], stdout, stderr)
+		return auditing.Audit(ctx, args[1:], stdout, stderr)
 	case "restore":
-		return runRestore(ctx, args[1:], stdout, stderr)
+		return auditing.Restore(ctx, args[1:], stdout, stderr)
 	case "inject":
 		return runInject(ctx, args[1:], stdout, stderr)
 	case "redirect":
@@ -97,8 +99,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 // commandFirst returns args with the command in front. Flags may come before it, as in
 // oncegate --brokers X audit. Without a command, it is serve.
 func commandFirst(args []string) []string {
-	var cluster clusterFlags
-	set := cluster.asFlagSet()
+	var cluster setup.ClusterFlags
+	set := cluster.AsFlagSet()
 	switch {
 	case len(args) > 0 && (!strings.HasPrefix(args[0], "-") || slices.Contains([]string{"-h", "--help", "--version"}, args[0])):
 		return args
@@ -119,8 +121,8 @@ func runHelp(ctx context.Context, args []string, stdout io.Writer) int {
 
 // runServeWith runs the proxy with the flags that name a cluster.
 func runServeWith(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	var cluster clusterFlags
-	set := cluster.asFlagSet()
+	var cluster setup.ClusterFlags
+	set := cluster.AsFlagSet()
 	err := input.ParseFlags(set, args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -132,7 +134,7 @@ func runServeWith(ctx context.Context, args []string, stdout, stderr io.Writer) 
 	case set.NArg() > 0:
 		return refuseArgument("serve", set.Arg(0), stderr)
 	}
-	return runServe(ctx, cluster.environ(), stderr)
+	return runServe(ctx, cluster.Environ(), stderr)
 }
 
 // refuseArgument prints that a command takes no arguments, and returns the exit code.

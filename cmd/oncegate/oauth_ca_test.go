@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config"
 )
 
@@ -59,7 +60,7 @@ sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginMo
 			t.Errorf("%.40s: %v", c.options, err)
 			continue
 		}
-		got, _, err := token(&cfg, zap.NewNop())(t.Context())
+		got, _, err := setup.Token(&cfg, zap.NewNop())(t.Context())
 		if got != c.want && !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%.40s %.40s: %q, %v", c.options, c.lines, got, err)
 		}

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/credentials"
@@ -55,7 +56,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
-	up := upstreamConfig(cfg, log)
+	up := setup.Upstream(cfg, log)
 	if err := up.Check(); err != nil {
 		return err
 	}
@@ -77,7 +78,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if err := openSharedStore(cfg, &settings.Keys, log); err != nil {
 		return err
 	}
-	settings.Keys.Registry, err = registryForRules(cfg, log, func(text string) { log.Warn(text) })
+	settings.Keys.Registry, err = setup.RegistryForRules(cfg, log, func(text string) { log.Warn(text) })
 	if err != nil {
 		return err
 	}

@@ -1,12 +1,12 @@
-package main
+package auditing
 
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 )
 
@@ -26,7 +26,7 @@ type progress struct {
 func newProgress(out io.Writer, total int64) *progress {
 	p := &progress{
 		out:      out,
-		terminal: isTerminal(out),
+		terminal: setup.IsTerminal(out),
 		every:    10 * time.Second,
 		total:    total,
 		started:  time.Now(),
@@ -37,15 +37,6 @@ func newProgress(out io.Writer, total int64) *progress {
 	}
 	p.shown = p.started
 	return p
-}
-
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
 func (p *progress) read(b *audit.Batch) {

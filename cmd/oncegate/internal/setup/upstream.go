@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"go.uber.org/zap"
@@ -8,8 +8,8 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// upstreamConfig returns the settings for connections to brokers.
-func upstreamConfig(cfg *config.Config, log *zap.Logger) upstream.Config {
+// Upstream returns the settings for connections to brokers.
+func Upstream(cfg *config.Config, log *zap.Logger) upstream.Config {
 	up := upstream.Config{
 		Brokers:         cfg.UpstreamBrokers,
 		ClientID:        "oncegate",
@@ -25,8 +25,8 @@ func upstreamConfig(cfg *config.Config, log *zap.Logger) upstream.Config {
 		SASL: upstream.SASL{
 			Mechanism:  upstream.Mechanism(cfg.UpstreamSASLMechanism),
 			User:       cfg.UpstreamSASLUser,
-			Password:   secret(cfg.UpstreamSASLPassword, cfg.UpstreamSASLPasswordFile),
-			Token:      token(cfg, log),
+			Password:   Secret(cfg.UpstreamSASLPassword, cfg.UpstreamSASLPasswordFile),
+			Token:      Token(cfg, log),
 			Extensions: cfg.UpstreamSASLExtensions,
 			AWSRegion:  cfg.UpstreamSASLAWSRegion,
 			Kerberos: upstream.Kerberos{
@@ -42,8 +42,8 @@ func upstreamConfig(cfg *config.Config, log *zap.Logger) upstream.Config {
 	return up
 }
 
-// secret returns nil if neither is set.
-func secret(value config.Secret, file config.File) upstream.Secret {
+// Secret returns nil if neither is set.
+func Secret(value config.Secret, file config.File) upstream.Secret {
 	switch {
 	case file != "":
 		return upstream.SecretFile(string(file))
@@ -53,8 +53,8 @@ func secret(value config.Secret, file config.File) upstream.Secret {
 	return nil
 }
 
-// token returns nil if no source is set.
-func token(cfg *config.Config, log *zap.Logger) upstream.TokenSource {
+// Token returns nil if no source is set.
+func Token(cfg *config.Config, log *zap.Logger) upstream.TokenSource {
 	switch {
 	case cfg.UpstreamSASLTokenFile != "":
 		return upstream.TokenFromFile(string(cfg.UpstreamSASLTokenFile))
@@ -64,7 +64,7 @@ func token(cfg *config.Config, log *zap.Logger) upstream.TokenSource {
 		endpoint := oauth.Endpoint{
 			URL:          string(cfg.UpstreamSASLTokenURL),
 			ClientID:     cfg.UpstreamSASLClientID,
-			ClientSecret: secret(cfg.UpstreamSASLClientSecret, cfg.UpstreamSASLClientSecretFile),
+			ClientSecret: Secret(cfg.UpstreamSASLClientSecret, cfg.UpstreamSASLClientSecretFile),
 			Scopes:       cfg.UpstreamSASLScopes,
 			Audience:     cfg.UpstreamSASLAudience,
 			TLS:          cfg.TokenCAs(log),

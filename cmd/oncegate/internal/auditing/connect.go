@@ -1,4 +1,4 @@
-package main
+package auditing
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -25,11 +26,11 @@ import (
 // readConnection reads the settings for connections to brokers. Errors in other settings are
 // ignored.
 func (f *auditFlags) readConnection(stderr io.Writer) error {
-	cfg, warnings, err := config.Load(connectionVariables(f.cluster.environ()))
+	cfg, warnings, err := config.Load(connectionVariables(f.cluster.Environ()))
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "oncegate audit:", w)
 	}
-	f.up = upstreamConfig(&cfg, zap.NewNop())
+	f.up = setup.Upstream(&cfg, zap.NewNop())
 	var faults config.Faults
 	if errors.As(err, &faults) {
 		for i, fault := range faults {
@@ -51,8 +52,8 @@ func (f *auditFlags) readConnection(stderr io.Writer) error {
 // namesOtherBrokers reports whether --brokers names other addresses than the environment does, and
 // no flag asks for TLS or a login. The environment's settings may then belong to another listener.
 func (f *auditFlags) namesOtherBrokers() bool {
-	named, protocol, err := input.Brokers(f.cluster.brokers)
-	if err != nil || f.cluster.brokersBy != "brokers" || f.cluster.properties != "" || protocol != "" && protocol != "PLAINTEXT" {
+	named, protocol, err := input.Brokers(f.cluster.Brokers)
+	if err != nil || f.cluster.BrokersBy != "brokers" || f.cluster.Properties != "" || protocol != "" && protocol != "PLAINTEXT" {
 		return false
 	}
 	own, _, _ := config.Load(connectionVariables(os.Environ()))
@@ -120,7 +121,7 @@ const auditClientID = "oncegate-audit"
 // readsThroughOncegate reports whether --brokers names an Oncegate, while the environment holds
 // that Oncegate's own settings for Kafka. This happens when the audit runs in Oncegate's container.
 func (f *auditFlags) readsThroughOncegate(ctx context.Context) bool {
-	if f.cluster.brokers == "" || f.cluster.properties != "" || !f.isSecured() {
+	if f.cluster.Brokers == "" || f.cluster.Properties != "" || !f.isSecured() {
 		return false
 	}
 	plain := withoutSecurity(f.up)

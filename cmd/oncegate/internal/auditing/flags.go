@@ -1,4 +1,4 @@
-package main
+package auditing
 
 import (
 	"errors"
@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/scan"
 	"github.com/oncegate/oncegate/internal/config/input"
@@ -44,7 +45,7 @@ Avro needs SCHEMA_REGISTRY_URL. No content of a record is printed.
 `
 
 type auditFlags struct {
-	cluster   clusterFlags
+	cluster   setup.ClusterFlags
 	up        upstream.Config
 	unusable  error // the errors in up; they only matter if the brokers need these settings
 	topic     string
@@ -71,7 +72,7 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 	f.options.Memory = 64 << 20
 	set := flag.NewFlagSet("oncegate audit", flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are returned
-	f.cluster.addTo(set, "")
+	f.cluster.AddTo(set, "")
 	set.Func("topic", "the `topic` to read; with --suggest, a list as in a rule, such as orders,payments-*", func(s string) error {
 		s = input.Trim(s)
 		f.topic, f.topics = s, append(f.topics, s)
@@ -104,7 +105,7 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 		return nil, err
 	}
 	return f, errors.Join(
-		refuseExtraArguments(set),
+		setup.RefuseExtraArguments(set),
 		f.readConnection(stderr),
 		f.complete(),
 		f.checkSuggest(set),
@@ -113,13 +114,6 @@ func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 		f.parseDeliveries(*deliveries),
 		f.parseFailOn(*failOn),
 	)
-}
-
-func refuseExtraArguments(set *flag.FlagSet) error {
-	if set.NArg() > 0 {
-		return fmt.Errorf("%q is not a flag; flags begin with --", set.Arg(0))
-	}
-	return nil
 }
 
 func (f *auditFlags) parsePartitions(s string) error {

@@ -1,4 +1,6 @@
-package main
+// Package auditing has the commands audit and restore: their flags, their connection and their output. The packages in
+// internal/audit do the reading and comparing.
+package auditing
 
 import (
 	"context"
@@ -12,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/scan"
 )
@@ -25,8 +28,8 @@ const (
 	suggestedNone = 1 // with --suggest: a topic got no rule
 )
 
-// runAudit looks for duplicates, gaps and reordering in a topic, or for its id.
-func runAudit(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+// Audit looks for duplicates, gaps and reordering in a topic, or for its id.
+func Audit(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f, err := parseAuditFlags(args, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return auditClean
@@ -78,7 +81,7 @@ func printAuditJSON(stdout io.Writer, v any) error {
 
 func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_ *scan.Result, err error) {
 	if id := f.options.Identity; id != nil && id.NeedsRegistry() {
-		f.options.Registry, err = registryFromEnv(os.Environ(), zap.NewNop())
+		f.options.Registry, err = setup.RegistryFromEnv(os.Environ(), zap.NewNop())
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-package main
+package auditing
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/config"
@@ -47,14 +48,14 @@ const (
 )
 
 type restoreFlags struct {
-	cluster           clusterFlags
+	cluster           setup.ClusterFlags
 	deadLetter, topic string
 	by                *identity.Identity
 	all, dryRun       bool
 }
 
-// runRestore puts messages from a dead-letter topic back.
-func runRestore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+// Restore puts messages from a dead-letter topic back.
+func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	f, err := parseRestoreFlags(args, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return restoreDone
@@ -87,7 +88,7 @@ func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
 	f := new(restoreFlags)
 	set := flag.NewFlagSet("oncegate restore", flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are returned
-	f.cluster.addTo(set, "")
+	f.cluster.AddTo(set, "")
 	set.StringVar(&f.deadLetter, "dead-letter", "", "the `topic` that the rule names with dead-letter=")
 	set.StringVar(&f.topic, "topic", "", "the `topic` whose messages are put back")
 	set.Func("by", "the `identity` that really makes a message unique, as in a rule, such as header:NAME or json:PATH", func(text string) (err error) {
@@ -107,7 +108,7 @@ func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
 	f.deadLetter, f.topic = input.Trim(f.deadLetter), input.Trim(f.topic)
 	switch {
 	case set.NArg() > 0:
-		return nil, refuseExtraArguments(set)
+		return nil, setup.RefuseExtraArguments(set)
 	case f.deadLetter == "":
 		return nil, errors.New("--dead-letter is missing")
 	case f.topic == "":
@@ -220,11 +221,11 @@ func endsOf(t *audit.Topic) (sum int64) {
 
 // connection reads the settings for connections to brokers. Errors in other settings are ignored.
 func (f *restoreFlags) connection(stderr io.Writer) (upstream.Config, error) {
-	cfg, warnings, err := config.Load(connectionVariables(f.cluster.environ()))
+	cfg, warnings, err := config.Load(connectionVariables(f.cluster.Environ()))
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "oncegate restore:", w)
 	}
-	up := upstreamConfig(&cfg, zap.NewNop())
+	up := setup.Upstream(&cfg, zap.NewNop())
 	if err != nil {
 		return up, err
 	}
@@ -243,7 +244,7 @@ func (f *restoreFlags) identity() (id *records.Identity, err error) {
 	if !f.by.NeedsRegistry() {
 		return id, nil
 	}
-	id.Registry, err = registryFromEnv(os.Environ(), zap.NewNop())
+	id.Registry, err = setup.RegistryFromEnv(os.Environ(), zap.NewNop())
 	if err == nil && id.Registry == nil {
 		err = fmt.Errorf("--by %s needs SCHEMA_REGISTRY_URL, the address of the Schema Registry", f.by)
 	}

@@ -1,4 +1,4 @@
-package main
+package auditing
 
 import (
 	"context"
@@ -16,14 +16,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/suggest"
 	"github.com/oncegate/oncegate/internal/config/input"
 	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
-// suggestions is the output of oncegate audit --suggest --json.
-type suggestions struct {
+// Suggestions is the output of oncegate audit --suggest --json.
+type Suggestions struct {
 	Rules  string            `json:"rules"` // for IDEMPOTENCY_KEYS
 	Topics []*suggest.Advice `json:"topics"`
 }
@@ -83,7 +84,7 @@ func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (c
 		return auditFailed, err
 	}
 	o := suggest.Options{Records: f.sample, Memory: f.options.Memory, Deliveries: f.options.Deliveries}
-	o.Registry, err = registryFromEnv(os.Environ(), zap.NewNop())
+	o.Registry, err = setup.RegistryFromEnv(os.Environ(), zap.NewNop())
 	if err != nil { // the topics may not need it
 		fmt.Fprintf(stderr, "oncegate audit: Avro is not read: %v\n", err)
 	} else if o.Registry != nil {
@@ -92,7 +93,7 @@ func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (c
 	previous := debug.SetMemoryLimit(o.Memory + o.Memory/4 + auditOverhead)
 	defer debug.SetMemoryLimit(previous)
 
-	var all suggestions
+	var all Suggestions
 	var rules []string
 	separator := ""
 	for _, name := range names {

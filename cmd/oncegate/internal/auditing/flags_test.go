@@ -1,4 +1,4 @@
-package main
+package auditing
 
 import (
 	"io"
@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
+	"github.com/oncegate/oncegate/internal/config"
 )
 
 func TestAuditReadsTimes(t *testing.T) {
@@ -34,7 +37,7 @@ func TestAuditReadsFlagsAsTyped(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%q: %v", args, err)
 		}
-		f.cluster, f.up.Log = clusterFlags{}, nil
+		f.cluster, f.up.Log = setup.ClusterFlags{}, nil
 		return f
 	}
 	for _, c := range [][2]string{
@@ -51,5 +54,30 @@ func TestAuditReadsFlagsAsTyped(t *testing.T) {
 	}
 	if _, err := parseAuditFlags([]string{"--brokers", "a:1", "--bootstrap-server", "b:1"}, io.Discard); err == nil || !strings.Contains(err.Error(), "--brokers names other addresses") {
 		t.Errorf("two clusters give the error %v", err)
+	}
+}
+
+func TestSuggestKnowsTheDefaultWindow(t *testing.T) {
+	t.Parallel()
+	if cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1"}); err != nil || cfg.IdempotencyWindow != defaultIDWindow {
+		t.Errorf("the default is %v (%v)", cfg.IdempotencyWindow, err)
+	}
+}
+
+// The audit takes the same headers for marks of a new delivery as the rules.
+func TestDeliveryHeaders(t *testing.T) {
+	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "try")
+	t.Setenv("UPSTREAM_BROKERS", "a:1")
+	for flags, want := range map[string]string{
+		"--by header:id": "try", "--by header:id --delivery-headers b,a": "a,b", "--by content": "",
+		"--delivery-headers a": "error", "--by header:id --delivery-headers a;b": "error",
+	} {
+		got := "error"
+		if f, err := parseAuditFlags(strings.Fields("--topic t "+flags), io.Discard); err == nil {
+			got = string(f.options.Deliveries)
+		}
+		if got != want {
+			t.Errorf("%s: %q, want %q", flags, got, want)
+		}
 	}
 }

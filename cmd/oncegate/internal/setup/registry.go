@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"go.uber.org/zap"
@@ -21,12 +21,12 @@ func openRegistry(cfg *config.Config, log *zap.Logger) (*identity.Registry, erro
 	settings := identity.RegistryConfig{
 		URLs:  cfg.SchemaRegistryURL,
 		TLS:   tls.Config,
-		Token: secret("", config.File(cfg.SchemaRegistryTokenFile)),
+		Token: Secret("", config.File(cfg.SchemaRegistryTokenFile)),
 	}
 	settings.Bypassed = func() {
 		log.Warn("the Schema Registry can't be reached through HTTPS_PROXY; Oncegate connects to it directly, so add its host to NO_PROXY")
 	}
-	if password := secret(cfg.SchemaRegistryPassword, cfg.SchemaRegistryPasswordFile); password != nil {
+	if password := Secret(cfg.SchemaRegistryPassword, cfg.SchemaRegistryPasswordFile); password != nil {
 		settings.Login = func() (string, string, error) {
 			text, err := password()
 			return cfg.SchemaRegistryUser, text, err
@@ -35,10 +35,10 @@ func openRegistry(cfg *config.Config, log *zap.Logger) (*identity.Registry, erro
 	return identity.NewRegistry(settings)
 }
 
-// registryForRules calls openRegistry if there may be rules. Unusable files are an error only if a
+// RegistryForRules calls openRegistry if there may be rules. Unusable files are an error only if a
 // rule needs the registry. Otherwise it passes the reason to warn, and removes the registry from
 // cfg.
-func registryForRules(cfg *config.Config, log *zap.Logger, warn func(string)) (*identity.Registry, error) {
+func RegistryForRules(cfg *config.Config, log *zap.Logger, warn func(string)) (*identity.Registry, error) {
 	if !cfg.HasKeyRules() {
 		return nil, nil
 	}
@@ -50,8 +50,8 @@ func registryForRules(cfg *config.Config, log *zap.Logger, warn func(string)) (*
 	return registry, err
 }
 
-// registryFromEnv opens the Schema Registry for a command that needs no other settings.
-func registryFromEnv(environ []string, log *zap.Logger) (*identity.Registry, error) {
+// RegistryFromEnv opens the Schema Registry for a command that needs no other settings.
+func RegistryFromEnv(environ []string, log *zap.Logger) (*identity.Registry, error) {
 	cfg, err := config.LoadRegistry(environ)
 	if err != nil {
 		return nil, err
