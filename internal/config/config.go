@@ -15,7 +15,7 @@ type Config struct {
 	UpstreamDialTimeout time.Duration `env:"UPSTREAM_DIAL_TIMEOUT" envDefault:"10s" doc:"how long one connection attempt may take, TLS and SASL included"`
 	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"how long Oncegate keeps trying when [a broker fails](#when-oncegate-gives-up)"`
 	UpstreamRefresh     time.Duration `env:"UPSTREAM_REFRESH" envDefault:"30s" doc:"how often Oncegate asks for the cluster's brokers, leaders and topic ids"`
-	UpstreamIdempotence Choice        `env:"UPSTREAM_IDEMPOTENCE" envDefault:"auto" accept:"auto,broker,none" doc:"none: Kafka has [no idempotent producers](compatibility.md), so Oncegate checks sequence numbers itself; broker: Kafka has them; auto: Oncegate finds out"`
+	UpstreamIdempotence Choice        `env:"UPSTREAM_IDEMPOTENCE" envDefault:"auto" accept:"auto,broker,none" doc:"none: Kafka has [no idempotent producers](emulate.md), so Oncegate checks sequence numbers itself; broker: Kafka has them; auto: Oncegate finds out"`
 	UpstreamAmbiguous   Choice        `env:"UPSTREAM_AMBIGUOUS" envDefault:"resend" accept:"resend,fail" doc:"what Oncegate does if Kafka has no idempotence, and a search can't show whether a batch is stored. resend: write it again, perhaps twice; fail: give the client a final error"`
 
 	UpstreamTLS                Switch `env:"UPSTREAM_TLS" envDefault:"off" doc:"encrypts the connections to brokers"`
@@ -56,7 +56,7 @@ type Config struct {
 	BrokerListenBase          Port     `env:"BROKER_LISTEN_BASE" unset:"LISTEN_ADDRESS's port + 1" doc:"the first port of the [range for the brokers](#the-brokers-ports)"`
 	BrokerListenCount         int      `env:"BROKER_LISTEN_COUNT" envDefault:"98" min:"1" max:"65535" doc:"the number of ports in the [range for the brokers](#the-brokers-ports)"`
 	AdvertisedHost            string   `env:"ADVERTISED_HOST" is:"host" unset:"LISTEN_ADDRESS's host" doc:"the host that clients are told to connect to"`
-	ListenRedirected          Switch   `env:"LISTEN_REDIRECTED" envDefault:"off" doc:"LISTEN_ADDRESS also takes connections to the brokers that Linux [redirects](start.md#redirect) to it"`
+	ListenRedirected          Switch   `env:"LISTEN_REDIRECTED" envDefault:"off" doc:"LISTEN_ADDRESS also takes connections to the brokers that Linux [redirects](redirect.md) to it"`
 	ListenTLSCertFile         File     `env:"LISTEN_TLS_CERT_FILE" unset:"plaintext" doc:"clients connect with TLS: the certificate for ADVERTISED_HOST and its chain"`
 	ListenTLSKeyFile          File     `env:"LISTEN_TLS_KEY_FILE" doc:"the private key for LISTEN_TLS_CERT_FILE, unless the certificate's file holds it"`
 	ListenTLSKeyPassword      Secret   `env:"LISTEN_TLS_KEY_PASSWORD" doc:"the password of the private key for LISTEN_TLS_CERT_FILE"`
