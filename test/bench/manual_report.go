@@ -52,30 +52,6 @@ func writeThroughput(out io.Writer, all map[string]*lines) error {
 	return nil
 }
 
-// shownDistances are the round trips to Kafka, in milliseconds, that the manual shows.
-var shownDistances = []int{2, 70}
-
-// writeSomeWaits is writeWaits for uncompressed messages at shownDistances, without the bounds.
-func writeSomeWaits(out io.Writer, all map[string]*lines) error {
-	fmt.Fprint(out, "| client | round trip to Kafka | Kafka alone | Oncegate, no rule | ids in memory | ids in a shared store |\n|---|---|---|---|---|---|\n")
-	for _, cell := range byCell(all[waits].waits) {
-		twin := cell[0]
-		if twin.Codec != "none" || !slices.Contains(shownDistances, int(twin.Away)) {
-			continue
-		}
-		fmt.Fprintf(out, "| %s | %d ms |", twin.Library, twin.Away)
-		for _, subject := range []string{alone, noRule, inMemory, inStore} {
-			i := slices.IndexFunc(cell, func(l waitLine) bool { return l.Subject == subject })
-			if i < 0 {
-				return fmt.Errorf("%v has no result for %s", twin.cell, subject)
-			}
-			fmt.Fprintf(out, " %v |", cell[i].All)
-		}
-		fmt.Fprintln(out)
-	}
-	return nil
-}
-
 // writeIDThroughput writes the rows of keycost in which a real client sends at full speed.
 func writeIDThroughput(out io.Writer, all map[string]*lines) error {
 	fmt.Fprint(out, "| client | ids are in | throughput, compared with no rule |\n|---|---|---|\n")

@@ -15,7 +15,7 @@ var (
 	withCodec   = flag.String("codec", "", "with -full: only these codecs, separated by commas")
 	onlyStrike  = flag.String("strike", "", "only one of control, lost acks, sidecar restart, broker restart, Kafka without idempotence, own login")
 	resultsFile = flag.String("results", "", "write the results to this file, a line of JSON for each; a partial run updates only its own results")
-	update      = flag.Bool("update", false, "renew the table in docs/compatibility.md")
+	update      = flag.Bool("update", false, "renew the table in test/results/clients.txt")
 )
 
 // binary is the path of Oncegate's binary, which is built once for the package.

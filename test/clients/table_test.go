@@ -177,7 +177,7 @@ func of(client, kafka string, idempotent bool, strike string) func(result) bool 
 	}
 }
 
-// summary is the table of docs/compatibility.md: a row for each client, and below it
+// summary is the table of test/results/clients.txt: a row for each client, and below it
 // what went wrong, if anything did.
 func (b *book) summary() string {
 	var rows, wrong strings.Builder
@@ -255,11 +255,11 @@ func line(text string) string {
 	return text
 }
 
-// The table in docs/compatibility.md is that of the results. TestMatrix, which renews them,
-// runs before.
+// The summary is that of the results, and the manual names the Kafka versions. TestMatrix, which
+// renews the results, runs before.
 func TestClientsAreDocumented(t *testing.T) {
 	b := &book{results: readResults(t, "../results/clients.jsonl")}
-	docs.Check(t, "../../docs/compatibility.md", "<!-- clients -->\n", "<!-- /clients -->", b.summary(), *update, "go test ./test/clients -run Documented -update")
+	docs.Check(t, "../results/clients.txt", "<!-- clients -->\n", "<!-- /clients -->", b.summary(), *update, "go test ./test/clients -run Documented -update")
 	page, err := os.ReadFile("../../docs/compatibility.md")
 	if err != nil {
 		t.Fatal(err)
