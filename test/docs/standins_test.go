@@ -24,16 +24,17 @@ var standIns map[string]func(args []string) error
 
 func init() { // they call each other
 	standIns = map[string]func(args []string) error{
-		"oncegate":      asOncegate,
-		"go":            asGo,
-		"make":          asMake,
-		"helm":          asHelm,
-		"kubectl":       asKubectl,
-		"docker":        asDocker,
-		"git":           asGit,
-		"journalctl":    func(args []string) error { return notRun("journalctl", args) },
-		"kafka-acls.sh": func(args []string) error { return notRun("kafka-acls.sh", args) },
-		"systemctl":     func(args []string) error { return notRun("systemctl", args) },
+		"oncegate":        asOncegate,
+		"go":              asGo,
+		"make":            asMake,
+		"helm":            asHelm,
+		"kubectl":         asKubectl,
+		"docker":          asDocker,
+		"git":             asGit,
+		"journalctl":      func(args []string) error { return notRun("journalctl", args) },
+		"kafka-acls.sh":   func(args []string) error { return notRun("kafka-acls.sh", args) },
+		"kafka-topics.sh": func(args []string) error { return notRun("kafka-topics.sh", args) },
+		"systemctl":       func(args []string) error { return notRun("systemctl", args) },
 	}
 }
 
@@ -255,7 +256,7 @@ func asHelm(args []string) error {
 }
 
 func asKubectl(args []string) error {
-	verbs := []string{"annotate", "delete", "describe", "exec", "get", "label", "logs", "patch", "port-forward", "rollout", "run"}
+	verbs := []string{"annotate", "apply", "delete", "describe", "exec", "get", "label", "logs", "patch", "port-forward", "rollout", "run"}
 	if !slices.Contains(verbs, args[0]) {
 		return fmt.Errorf("kubectl %s is not known here", args[0])
 	}

@@ -1,0 +1,173 @@
+package docs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/wait"
+)
+
+// object has the fields of Kubernetes objects that the tests of docs/payments.md read.
+type object struct {
+	Kind       string
+	StringData map[string]string `yaml:"stringData"`
+	Spec       struct {
+		Template struct {
+			Metadata struct{ Annotations map[string]string }
+			Spec     struct {
+				Containers []struct{ Command, Args []string }
+			}
+		}
+	}
+}
+
+// manifest is the manifest of docs/payments.md, by the objects' kinds.
+type manifest map[string]object
+
+func readManifest(t *testing.T) manifest {
+	t.Helper()
+	all := readPage(t, "docs/payments.md").blocks
+	i := slices.IndexFunc(all, func(b block) bool { return b.language == "yaml" })
+	if i < 0 {
+		t.Fatal("the page has no manifest")
+	}
+	m := make(manifest)
+	decoder := yaml.NewDecoder(strings.NewReader(all[i].text))
+	for {
+		var o object
+		err := decoder.Decode(&o)
+		if errors.Is(err, io.EOF) {
+			return m
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		m[o.Kind] = o
+	}
+}
+
+// settings returns the sidecar's variables from the annotations and the Secret.
+func (m manifest) settings() (environ []string) {
+	for name, value := range m["Secret"].StringData {
+		environ = append(environ, name+"="+value)
+	}
+	for name, value := range m["Deployment"].Spec.Template.Metadata.Annotations {
+		if setting, ok := strings.CutPrefix(name, "oncegate.io/env."); ok {
+			environ = append(environ, setting+"="+value)
+		}
+	}
+	return environ
+}
+
+// startRedis runs Redis with the manifest's arguments, and returns its address.
+func (m manifest) startRedis(t *testing.T) string {
+	t.Helper()
+	port, err := kafka.FreePorts(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("redis-server", "--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--dir", t.TempDir())
+	password := m["Secret"].StringData["IDEMPOTENCY_STORE_PASSWORD"]
+	for _, arg := range m["StatefulSet"].Spec.Template.Spec.Containers[0].Args {
+		cmd.Args = append(cmd.Args, strings.ReplaceAll(arg, "$(PASSWORD)", password))
+	}
+	server, err := process.Start(cmd)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { server.Kill() })
+	address := fmt.Sprintf("127.0.0.1:%d", port)
+	wait.Until(t, "Redis listens", func() bool {
+		conn, err := net.Dial("tcp", address)
+		return err == nil && conn.Close() == nil
+	})
+	return address
+}
+
+// runOncegate returns what a command of the binary prints. The command must succeed.
+func runOncegate(t *testing.T, environ []string, args ...string) string {
+	t.Helper()
+	binary, err := build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), binary, args...)
+	cmd.Env = environ
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("oncegate %v: %v\n%s", args, err, out)
+	}
+	return string(out)
+}
+
+// The injector's own tests check that it accepts the pod.
+func TestPaymentsSettingsAreAccepted(t *testing.T) {
+	t.Parallel()
+	environ := append(readManifest(t).settings(), "UPSTREAM_BROKERS=kafka-1.kafka:9093")
+	if out := runOncegate(t, environ, "config"); !strings.Contains(out, "dead-letter=payments-left-out") {
+		t.Errorf("the rule is missing:\n%s", out)
+	}
+}
+
+// Two sidecars run with the manifest's rule, Redis and producer, and store each payment once. The
+// broker is an imitation without TLS or a login, and nothing is killed.
+func TestPaymentsAreStoredOnce(t *testing.T) {
+	t.Parallel()
+	kafka.RequireTools(t, kafka.Tool("kcat"))
+	kafka.RequireTools(t, kafka.Tool("redis-server"))
+	binary, err := build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "payments", "payments-left-out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	m := readManifest(t)
+	environ := slices.DeleteFunc(m.settings(), func(s string) bool { return strings.HasPrefix(s, "UPSTREAM_") })
+	environ = append(environ, "UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "IDEMPOTENCY_STORE=redis://"+m.startRedis(t))
+	script := m["Deployment"].Spec.Template.Spec.Containers[0].Command[2]
+	script = strings.NewReplacer("seq 1000", "seq 10", "sleep 86400", "").Replace(script)
+
+	var sidecars [2]*oncegate
+	for i := range sidecars {
+		if sidecars[i], err = serve(binary, environ); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { sidecars[i].Kill() })
+	}
+	var pods sync.WaitGroup
+	for _, sidecar := range sidecars {
+		pods.Go(func() {
+			out, err := shell(t, t.TempDir(), append(os.Environ(), "KAFKA_BOOTSTRAP_SERVERS="+sidecar.bootstrap), script)
+			if err != nil || !strings.Contains(out, "sent all payments") {
+				t.Errorf("%v\n%s", err, out)
+			}
+		})
+	}
+	pods.Wait()
+
+	out := runOncegate(t, environ, "audit", "--topic", "payments", "--by", "json:payment_id")
+	if !strings.Contains(out, "records: 10,") || !strings.Contains(out, "Nothing found") {
+		t.Errorf("want each of 10 payments once:\n%s", out)
+	}
+	environ = append(environ, "LISTEN_ADDRESS="+sidecars[0].bootstrap, "ADMIN_ADDRESS="+sidecars[0].admin, fmt.Sprintf("BROKER_LISTEN_COUNT=%d", brokers))
+	if out := runOncegate(t, environ, "check", "kafka"); !strings.Contains(out, "Ready") {
+		t.Errorf("the check is not ready:\n%s", out)
+	}
+}
