@@ -5,13 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
-
-// forwarded are the pages that only lead on, since messages of releases name them.
-var forwarded = []string{"docs/emulate.md", "docs/redirect.md"}
 
 // linked returns the paths to which the pages link, from root.
 func linked(all ...page) map[string]bool {
@@ -25,13 +21,19 @@ func linked(all ...page) map[string]bool {
 	return paths
 }
 
-// Alerts, messages and packages of releases name these pages. TestAlertsHaveARunbook checks
-// the alerts' headings.
+// Alerts, messages and packages of releases name these pages and headings. TestAlertsHaveARunbook
+// checks the alerts' headings.
 func TestReleasedAddressesLeadSomewhere(t *testing.T) {
 	t.Parallel()
-	for _, path := range append([]string{"docs/configuration.md", "docs/keys.md", "docs/kubernetes.md", "docs/runbook.md", "docs/security.md"}, forwarded...) {
-		if _, err := os.Stat(root + path); err != nil {
-			t.Error(err)
+	for _, address := range []string{
+		"commands.md", "compatibility.md#kafka-without-idempotence", "configuration.md", "emulate.md",
+		"guarantees.md#exceptions", "keys.md#several-oncegates", "kubernetes.md", "performance.md",
+		"redirect.md", "runbook.md", "security.md", "start.md#redirect",
+	} {
+		file, anchor, hasAnchor := strings.Cut(address, "#")
+		p := readPage(t, "docs/"+file)
+		if hasAnchor && !p.anchors()[anchor] {
+			t.Errorf("%s leads to no heading", address)
 		}
 	}
 }
@@ -40,7 +42,7 @@ func TestReadmeLeadsToEachPage(t *testing.T) {
 	t.Parallel()
 	fromReadme := linked(readPage(t, "README.md"))
 	for _, p := range pages(t) {
-		if p.path != "README.md" && !fromReadme[p.path] && !slices.Contains(forwarded, p.path) {
+		if p.path != "README.md" && !fromReadme[p.path] {
 			t.Errorf("README.md has no link to %s", p.path)
 		}
 	}
