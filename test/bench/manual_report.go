@@ -52,12 +52,12 @@ func writeThroughput(out io.Writer, all map[string]*lines) error {
 	return nil
 }
 
-// writeIDThroughput writes the rows of keycost in which a real client sends at full speed.
+// writeIDThroughput writes the rows of keycost in which a real client sends at full speed to a nearby Kafka.
 func writeIDThroughput(out io.Writer, all map[string]*lines) error {
 	fmt.Fprint(out, "| client | ids are in | throughput, compared with no rule |\n|---|---|---|\n")
 	places := []struct{ subject, name string }{{inMemory, "memory"}, {withState, "memory and `STATE_DIR`"}, {inStore, "a shared store"}}
 	for _, r := range costRows {
-		if r.client == "" || r.rate > 0 {
+		if r.client == "" || r.rate > 0 || r.kafkaAway > 0 {
 			continue
 		}
 		for _, place := range places {
