@@ -36,3 +36,17 @@ func (m *Map[K, V]) Delete(key K) {
 	delete(m.now, key)
 	delete(m.old, key)
 }
+
+// All yields the entries, in no order.
+func (m *Map[K, V]) All(yield func(K, V) bool) {
+	for key, value := range m.now {
+		if !yield(key, value) {
+			return
+		}
+	}
+	for key, value := range m.old {
+		if _, isNewer := m.now[key]; !isNewer && !yield(key, value) {
+			return
+		}
+	}
+}

@@ -9,11 +9,15 @@ import (
 //
 // An old record opens the mark before it is written, and closes it once its offset is known. The opening must be with the
 // ids before the client gets its success. The closing may come later or never: an open mark only causes duplicates.
+//
+// A value with a new id ends the mark: the record key then has its newest value, whichever repeat is skipped. Otherwise a busy
+// key's late repeats would renew its mark for ever. That news may come later or never, too.
 type Mark struct {
-	End  int64  // the old records whose offsets are known lie before it
-	Last ID     // the id of the last of them, if it has one
-	Open uint64 // the token of the batch that has opened it last; 0 once that batch has closed it
-	By   Stamp  // the stamp of the record that has opened it last
+	End   int64  // the old records whose offsets are known lie before it
+	Last  ID     // the id of the last of them, if it has one
+	Newer int64  // a value with a new id lies just before it
+	Open  uint64 // the token of the batch that has opened it last; 0 once that batch has closed it
+	By    Stamp  // the stamp of the record that has opened it last
 
 	// Only the process that has closed it knows these.
 	closed uint64 // its token
@@ -22,12 +26,12 @@ type Mark struct {
 
 // Change opens or closes a mark.
 type Change struct {
-	RecordKey uint64
-	Token     uint64
-	By        Stamp // for an opening
-	Closes    bool
-	End       int64 // for a closing
-	Last      ID
+	RecordKey  uint64
+	Token      uint64
+	By         Stamp // for an opening
+	Closes     bool
+	End, Newer int64 // for a closing
+	Last       ID
 
 	slot uint64
 }
@@ -46,8 +50,12 @@ func (m Mark) With(c Change) Mark {
 	if c.End >= m.End {
 		m.End, m.Last, m.slot = c.End, c.Last, c.slot
 	}
+	m.Newer = max(m.Newer, c.Newer)
 	return m
 }
+
+// IsLive reports whether an old record may be the last one of its record key.
+func (m Mark) IsLive() bool { return m.Open != 0 || m.End > m.Newer }
 
 // Merge returns a shared store's mark, with the closings that may still be on their way there. own has only the changes of
 // this process.
@@ -61,6 +69,7 @@ func Merge(shared, own Mark) Mark {
 	if own.End >= shared.End {
 		shared.End, shared.Last, shared.slot = own.End, own.Last, own.slot
 	}
+	shared.Newer = max(shared.Newer, own.Newer)
 	return shared
 }
 
@@ -76,10 +85,15 @@ func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool)
 	m := &r.Mark
 	isRetry := at.isBefore(m.By) || m.By.isBefore(at) && r.Slot != 0 && r.Slot == m.slot
 	index, isInBatch := f.old[r.RecordKey]
+	_, isEnding := f.ending[r.RecordKey]
 	old := &f.batch.Records[index]
 	switch {
+	case !isInBatch && m.Open == 0 && m.End == 0:
+		return 0, false
+	case r.State != Pending && (isEnding || !isInBatch && !m.IsLive()): // a pending id can still land after the new value
+		return 0, false
 	case !isInBatch && m.Last == ID{}:
-		return AfterTombstone, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End && m.End > 0)
+		return AfterTombstone, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End)
 	case !isInBatch: // a pending id would go into its old slot, even if a copy without an id is the last old record
 		return AfterOldValue, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End && (r.ID != m.Last || r.State == Pending))
 	case old.isRetriedTombstone():
@@ -90,19 +104,19 @@ func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool)
 	if old.Deletes {
 		cause = AfterTombstone
 	}
-	return cause, r.ID != old.ID && (r.State != New || inBatch.firstOf(r.ID) < index)
+	return cause, r.ID != old.ID
 }
 
-// noteRecord records what record i does to its mark. isOld says that it is a value which is stored again.
-func (f *Findings) noteRecord(i int, isOld bool) {
+// noteRecord records what record i does to its mark.
+func (f *Findings) noteRecord(i int, isOld, isKnown bool) {
 	r := &f.batch.Records[i]
+	_, hasOld := f.old[r.RecordKey]
 	switch {
-	case r.Deletes || isOld:
+	case isOld:
 		put(&f.old, r.RecordKey, i)
-	case r.State == New && r.Mark.Open != 0: // the batch that has opened it has failed, or was killed
-		if _, isEnded := f.ending[r.RecordKey]; !isEnded {
-			put(&f.ending, r.RecordKey, i)
-		}
+		delete(f.ending, r.RecordKey)
+	case !isKnown && r.ID != ID{} && (hasOld || r.Mark.IsLive()):
+		put(&f.ending, r.RecordKey, i)
 	}
 }
 
@@ -136,8 +150,8 @@ func (f *Findings) Openings() (all []Change) {
 	return sorted(all)
 }
 
-// HasClosings reports whether the batch has new values that close open marks.
-func (f *Findings) HasClosings() bool { return f.ending != nil }
+// HasClosings reports whether the batch has new values that end marks.
+func (f *Findings) HasClosings() bool { return len(f.ending) > 0 }
 
 func (f *Findings) closings(w Written) (all []Change) {
 	for recordKey, i := range f.old {
@@ -146,13 +160,17 @@ func (f *Findings) closings(w Written) (all []Change) {
 		if r.Deletes {
 			c.Last = ID{}
 		}
+		if n, isEnded := f.ending[recordKey]; isEnded {
+			c.Newer = w.OffsetOf(n) + 1
+		}
 		if c.End > 0 {
 			all = append(all, c)
 		}
 	}
 	for recordKey, i := range f.ending {
+		// If the mark is open, its batch has probably failed. Otherwise that batch's own closing follows.
 		if _, isOld := f.old[recordKey]; !isOld && w.OffsetOf(i) != NoOffset {
-			all = append(all, Change{RecordKey: recordKey, Token: f.batch.Records[i].Mark.Open, Closes: true, End: w.OffsetOf(i)})
+			all = append(all, Change{RecordKey: recordKey, Token: f.batch.Records[i].Mark.Open, Closes: true, Newer: w.OffsetOf(i) + 1})
 		}
 	}
 	return sorted(all)

@@ -45,14 +45,10 @@ func TestRetryBySequenceIsNoReplay(t *testing.T) {
 // A tombstone's batch has failed, and nobody knows where it lies. The repeats of a later value are skipped.
 func TestNewValueClosesAnOpenMark(t *testing.T) {
 	w := newWorld(100)
-	before, after := message{1, 1}, message{1, 2}
-	w.send(noSender, 1, before)
+	after := message{1, 2}
 	w.marks[1] = Mark{Open: 1, By: Stamp{ProducerID: -1}}
 	if written := w.send(noSender, 1, after, after); written != 1 {
 		t.Errorf("the later value is written %d times", written)
-	}
-	if written := w.send(noSender, 1, before); written != 1 {
-		t.Errorf("the earlier value is written %d times", written)
 	}
 }
 
@@ -65,5 +61,28 @@ func TestRetryOfARepeatIsStoredAgain(t *testing.T) {
 			t.Fatalf("attempt %d is skipped", attempt)
 		}
 		mark = mark.With(f.Openings()[0])
+	}
+}
+
+// A busy record key has had a tombstone. Each value is repeated after the next one. That must not go on being stored.
+func TestNewValueEndsAMark(t *testing.T) {
+	for _, size := range []int{1, 2} {
+		w := newWorld(100)
+		w.send(noSender, 1, message{1, 1}, message{row: 1})
+		for id := uint64(2); id < 6; id++ {
+			if written := w.send(noSender, size, message{1, id}, message{1, id - 1}); written != 1 {
+				t.Errorf("batches of %d: with the value %d, %d records are written", size, id, written)
+			}
+		}
+	}
+}
+
+// The retry of a repeat has a pending tombstone of another record key behind it. That proves nothing for the repeat.
+func TestPendingTombstoneSparesNoOtherRecordKey(t *testing.T) {
+	repeat := Record{RecordKey: 1, ID: ID{1}, State: Stored, Mark: Mark{End: 2, By: Stamp{ProducerID: 7}}}
+	tombstone := Record{RecordKey: 2, ID: ID{2}, Deletes: true, State: Pending, Slot: 5}
+	b := Batch{By: Stamp{ProducerID: 7, Sequence: 1}, Records: []Record{repeat, tombstone}}
+	if again := NewMemory(10, 100).FindRepeats(b).Again; len(again) != 1 {
+		t.Errorf("stored again: %+v", again)
 	}
 }

@@ -4,11 +4,12 @@
 // A program that replays its history sends old records in their order. Those that Oncegate recognises are skipped.
 // But if it stores one of them again, it must also store the later ones of that record key. Hence one rule:
 //
-//	A repeat is stored again if an old record was stored after it for its record key.
+//	A repeat is stored again if an old record was stored after it for its record key, and no new value since.
 //
 // Old is what may have been sent before: a record without an id, such as a tombstone; a retry whose first attempt the log
-// can't show (unresolved.go); and a repeat that was stored again. A Mark says where they lie (marks.go). The caller keeps
-// the marks with the ids, so all Oncegates that share the ids follow the same rule.
+// can't show (unresolved.go); a value that is stored unchecked; and a repeat that was stored again.
+// A Mark says where they lie (marks.go). The caller keeps the marks with the ids, so all Oncegates that share the ids follow
+// the same rule.
 //
 // While Oncegate may have forgotten ids, a value with a new id may be old, too. That is only a guess, so it counts only for
 // the repeats of the same sender. This is the precaution (values.go).
@@ -104,7 +105,7 @@ type Findings struct {
 	number uint64         // the number of the first record
 	token  uint64         // for its marks
 	old    map[uint64]int // by record key: the index of its last old record
-	ending map[uint64]int // by record key: the index of a new value that closes its open mark
+	ending map[uint64]int // by record key: the index of a new value that ends its mark
 }
 
 // Memory holds what only one process knows.
@@ -130,21 +131,13 @@ func NewMemory(size int, start uint64) *Memory {
 func (m *Memory) FindRepeats(b Batch) *Findings {
 	f := &Findings{batch: b, number: m.count + 1, token: cmp.Or(b.Token, m.count+1)}
 	m.count += uint64(len(b.Records))
-	inBatch, retried := lookAhead{records: b.Records}, 0
-	for i, r := range b.Records {
-		if r.isRetriedTombstone() {
-			retried = i
-		}
-	}
+	inBatch := lookAhead{records: b.Records}
 	for i := range b.Records {
 		r := &b.Records[i]
 		if r.RecordKey == 0 {
 			continue
 		}
 		cause, isAgain := f.followsOld(i, &inBatch)
-		if _, isInBatch := f.old[r.RecordKey]; i < retried && !isInBatch { // the mark may be that tombstone's own
-			isAgain = false
-		}
 		if why, afterValue := m.checkValues(f, i, isAgain, &inBatch); afterValue {
 			cause, isAgain = why, true
 		}
@@ -153,7 +146,8 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 		} else {
 			m.watchOvertaken(f, i)
 		}
-		f.noteRecord(i, isAgain || m.unresolved.Has(r.ID) && !inBatch.isKnown(i))
+		isKnown, isUnchecked := inBatch.isKnown(i), r.ID == ID{} && b.Sender != 0
+		f.noteRecord(i, isAgain || r.Deletes || isUnchecked || !isKnown && m.unresolved.Has(r.ID), isKnown)
 	}
 	return f
 }
@@ -206,26 +200,21 @@ func (l *lookAhead) isKnown(i int) bool {
 	if r.ID == (ID{}) || r.State != New {
 		return r.State != New
 	}
-	return l.firstOf(r.ID) < i
-}
-
-// firstOf returns the index of the first record with an id.
-func (l *lookAhead) firstOf(id ID) int {
 	if l.first == nil {
 		l.first = make(map[ID]int, len(l.records))
 		for n := len(l.records) - 1; n >= 0; n-- {
 			l.first[l.records[n].ID] = n
 		}
 	}
-	return l.first[id]
+	return l.first[r.ID] < i
 }
 
-// isDeletedLater reports whether the batch has a tombstone after record i that is written in any case.
+// isDeletedLater reports whether the batch has a tombstone after record i, which then stays the last.
 func (l *lookAhead) isDeletedLater(i int) bool {
 	if l.lastDelete == nil {
 		l.lastDelete = make(map[uint64]int)
 		for n, r := range l.records {
-			if r.Deletes && r.ID == (ID{}) {
+			if r.Deletes {
 				l.lastDelete[r.RecordKey] = n
 			}
 		}

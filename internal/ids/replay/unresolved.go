@@ -27,6 +27,7 @@ func (m *Memory) FindAfterUnresolved(earlier *Findings, b Batch) *Findings {
 	earlier.Again = found.Again
 	for recordKey, i := range found.old {
 		put(&earlier.old, recordKey, max(i, earlier.old[recordKey]))
+		delete(earlier.ending, recordKey)
 	}
 	return earlier
 }

@@ -104,7 +104,7 @@ func retryOf(code int16) Retry {
 }
 
 // PassesByItself reports whether an error ends once the partition has a working leader again. The writer waits such
-// errors out. All others are for the client to handle.
+// errors out. It handles errors about its own stamps too, and passes the rest on to the client.
 func PassesByItself(code int16) bool {
 	switch code {
 	case 3, // UNKNOWN_TOPIC_OR_PARTITION, unless metadata confirms it

@@ -60,6 +60,11 @@ func (s *Store) ChangeMarks(in Partition, all []replay.Change, window time.Durat
 	return s.hidden.(*backend).ChangeMarks(in, all, window)
 }
 
+// SetOwnMarks says where the marks come from that are restored after a loss.
+//
+//go:noinline
+func (s *Store) SetOwnMarks(own OwnMarks) { s.hidden.(*backend).ownMarks.Store(&own) }
+
 // ReadMarks reads some marks; see backend.ReadMarks.
 //
 //go:noinline

@@ -3,6 +3,7 @@ package keystore
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -11,7 +12,7 @@ import (
 )
 
 // The store also keeps each replay.Mark, for a window. Its name is "oncegate:old:TOPIC:PARTITION:RECORDKEY", and its value
-// is text: "OPEN END LAST BY". Earlier releases ignore it. Another layout gets another name.
+// is text: "OPEN END NEWER LAST BY". Earlier releases ignore it. Another layout gets another name.
 
 // Partition names a partition of a topic.
 type Partition struct {
@@ -23,8 +24,9 @@ func nameOfMark(in Partition, recordKey uint64) string {
 	return fmt.Sprintf("%sold:%x:%d:%x", prefix, in.Topic, in.Index, recordKey)
 }
 
-// changeMark is replay.Mark.With. Its arguments are the token, the end or nothing, the last id or the stamp, and the window.
-const changeMark = `local open, ends, last, by = string.match(redis.call('GET', KEYS[1]) or '0 0 0:0 -1:0:0', '^(%S+) (%d+) (%S+) (%S+)$')
+// changeMark is replay.Mark.With. Its arguments are the token, the end or nothing, the last id or the stamp, the window,
+// and the place of a newer value.
+const changeMark = `local open, ends, newer, last, by = string.match(redis.call('GET', KEYS[1]) or '0 0 0 0:0 -1:0:0', '^(%S+) (%d+) (%d+) (%S+) (%S+)$')
 if ARGV[2] == '' then
 local was, before = string.match(by, '^(.*):(.*)$')
 local producer, sequence = string.match(ARGV[3], '^(.*):(.*)$')
@@ -34,12 +36,15 @@ if producer ~= was or back >= 1073741824 then by = ARGV[3] end
 else
 if open == ARGV[1] then open = '0' end
 if tonumber(ARGV[2]) >= tonumber(ends) then ends, last = ARGV[2], ARGV[3] end
+if tonumber(ARGV[5]) > tonumber(newer) then newer = ARGV[5] end
 end
-redis.call('SET', KEYS[1], open .. ' ' .. ends .. ' ' .. last .. ' ' .. by, 'PX', ARGV[4])
+redis.call('SET', KEYS[1], open .. ' ' .. ends .. ' ' .. newer .. ' ' .. last .. ' ' .. by, 'PX', ARGV[4])
 return 0`
 
+const markFormat = "%x %d %d %x:%x %d:%d:%d"
+
 func parseMark(value string) (m replay.Mark, err error) {
-	_, err = fmt.Sscanf(value, "%x %d %x:%x %d:%d:%d", &m.Open, &m.End, &m.Last[0], &m.Last[1], &m.By.ProducerID, &m.By.Epoch, &m.By.Sequence)
+	_, err = fmt.Sscanf(value, markFormat, &m.Open, &m.End, &m.Newer, &m.Last[0], &m.Last[1], &m.By.ProducerID, &m.By.Epoch, &m.By.Sequence)
 	if err != nil {
 		return m, fmt.Errorf("an entry of the shared store holds %q: %w", value, err)
 	}
@@ -54,7 +59,7 @@ func appendMarks(ctx context.Context, pipe redis.Pipeliner, u *update) {
 		if c.Closes {
 			end, rest = fmt.Sprint(c.End), fmt.Sprintf("%x:%x", c.Last[0], c.Last[1])
 		}
-		pipe.Eval(ctx, changeMark, u.names[i:i+1], fmt.Sprintf("%x", c.Token), end, rest, left)
+		pipe.Eval(ctx, changeMark, u.names[i:i+1], fmt.Sprintf("%x", c.Token), end, rest, left, c.Newer)
 	}
 }
 
@@ -109,4 +114,29 @@ func (s *backend) ReadMarks(ctx context.Context, all []MarkQuery) error {
 		}
 	}
 	return err
+}
+
+// OwnMarks returns the marks that this process knows, and for how long they may matter. They are restored with its ids.
+type OwnMarks func() ([]MarkQuery, time.Duration)
+
+// restoreMarks writes the marks of this process to a server, if the server lacks them.
+func (s *backend) restoreMarks(ctx context.Context, conn *redis.Conn) error {
+	own := s.ownMarks.Load()
+	if own == nil {
+		return nil
+	}
+	all, window := (*own)()
+	for some := range slices.Chunk(all, maxCommands) {
+		pipe := conn.Pipeline()
+		for _, q := range some {
+			m := &q.Mark
+			value := fmt.Sprintf(markFormat, m.Open, m.End, m.Newer, m.Last[0], m.Last[1], m.By.ProducerID, m.By.Epoch, m.By.Sequence)
+			pipe.SetNX(ctx, nameOfMark(q.In, q.RecordKey), value, s.window(window))
+		}
+		_, err := pipe.Exec(ctx)
+		if _, refused := err.(redis.Error); err != nil && !refused { // a node of a cluster refuses the marks of other nodes
+			return err
+		}
+	}
+	return nil
 }

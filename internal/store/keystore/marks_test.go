@@ -30,13 +30,14 @@ func TestMarksFollowTheCore(t *testing.T) {
 			c.By.Sequence = []int32{0, 5, 1<<31 - 1}[r.IntN(3)]
 		}
 		c.End, c.Last = max(0, want.End+r.Int64N(5)-2)|1<<40, replay.ID{r.Uint64(), r.Uint64()}
+		c.Newer = r.Int64N(1 << 41)
 		u := &update{marks: []replay.Change{c}, names: []string{nameOfMark(Partition{}, 1)}, until: time.Now().Add(time.Hour)}
 		query := []MarkQuery{{RecordKey: 1}}
 		if err := errors.Join(s.send(t.Context(), []*update{u}, func(goredis.Pipeliner) {}), s.ReadMarks(t.Context(), query)); err != nil {
 			t.Fatal(err)
 		}
 		want = want.With(c)
-		if got := query[0].Mark; got.Open != want.Open || got.End != want.End || got.Last != want.Last || got.By != want.By {
+		if got := query[0].Mark; got.Open != want.Open || got.End != want.End || got.Newer != want.Newer || got.Last != want.Last || got.By != want.By {
 			t.Fatalf("after %+v, the store has %+v, want %+v", c, got, want)
 		}
 	}

@@ -104,6 +104,9 @@ func (s *backend) restoreNearCache(ctx context.Context, conn *redis.Conn) error 
 	all := s.nearKeys()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*s.timeout()) // there may be many
 	defer cancel()
+	if err := s.restoreMarks(ctx, conn); err != nil { // first, since an id without its mark could leave a wrong last value
+		return err
+	}
 	var missing int
 	for len(all) > 0 {
 		pipe := conn.Pipeline()

@@ -55,7 +55,8 @@ type backend struct {
 	found atomic.Pointer[redis.ClusterClient] // see adoptCluster
 	near  *nearCache
 
-	checked checkedTopics
+	checked  checkedTopics
+	ownMarks atomic.Pointer[OwnMarks]
 
 	mu             sync.Mutex
 	pendingUpdates []*update     // not sent yet

@@ -150,8 +150,9 @@ func (s *Pipeline) confirmTopics(p *step.Request) error {
 	return err
 }
 
-// raiseAcks changes acks=1 to acks=all for batches that may be sent again. Brokers accept a producer id with
-// acks=1; only clients insist on all. But they can then lose acknowledged records when the leader dies.
+// raiseAcks changes acks=1 to acks=all for batches that may be sent again, and acks=0 for those of the writer.
+// Brokers accept a producer id with acks=1;
+// only clients insist on all. But they can then lose acknowledged records when the leader dies.
 // Records with ids would be lost for good, since their ids count as stored.
 func (s *Pipeline) raiseAcks(p *step.Request) {
 	if s.view.Acks != 1 && !p.Acks0 {

@@ -123,7 +123,7 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 		w.lowersAcks = w.unheard > 0 && w.unheard == len(w.core.Parts())
 		w.dropsStamps = w.lowersAcks && refusesStamps
 		if w.lowersAcks || s.owner == nil && lacksReplicas {
-			r.Code = wire.RequestTimedOut
+			r.Code = wire.RequestTimedOut // after this error, the core sends the batch again
 		}
 	}
 	if isLost {

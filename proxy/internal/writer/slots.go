@@ -5,6 +5,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
+// A slot is the place that a stamp names in a partition. Kafka lets only one batch fill it.
+//
 // Ids are claimed for a slot before its batch is written, and whoever meets them may fill that slot. So a slot never
 // gets other records, and its epoch is never raised. If nobody knows what a slot holds, or it stays empty, the partition
 // goes on with another producer id. The writers of a connection share these ids, too, but never with plain batches.

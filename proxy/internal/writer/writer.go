@@ -1,5 +1,5 @@
 // Package writer makes Oncegate the idempotent producer that its client is not. It is the only way into a partition for
-// a batch that has no producer id, or has a rule.
+// a batch that gets one of Oncegate's producer ids: one that has none, or has a rule.
 //
 // Each connection has a Set, with one Writer for each partition. A client's batch is a Part. It takes this way:
 //
@@ -13,7 +13,8 @@
 //
 // After a leader change or a broken connection, the writer finds the leader (route.go), connects to it (link.go), and
 // sends the same stamps again. If the leader no longer remembers a batch, the log is searched (search.go). The
-// client sees only a delay. Other errors go to the client, for all its parts together. The core has the rules.
+// client sees only a delay, also after an error about the stamp. A refusal of records fails only the parts that are to
+// blame. Any other error goes to all parts together. The core has the rules.
 //
 // The connection's lock guards a Set and all that belongs to it.
 package writer
@@ -159,9 +160,9 @@ type Writer struct {
 	isGathered      bool   // it is in Set.gathered
 	isSearching     bool
 	hasRule         bool   // it has had a job
-	lacksReplicas   bool   // see Job
-	lowersAcks      bool   // see respond
-	dropsStamps     bool   // likewise; it counts only with lowersAcks
+	lacksReplicas   bool   // its last batch with acks=all has found too few replicas
+	lowersAcks      bool   // its batches go with acks=1, since their client uses acks=0 and Kafka has refused them
+	dropsStamps     bool   // with lowersAcks, they also go without a producer id
 	holds           []*Set // see Hold
 	lag             lag
 

@@ -161,3 +161,44 @@ func TestJobRunsAgain(t *testing.T) {
 		}
 	})
 }
+
+// The store loses its data between a replayed tombstone and the value after it. The first Oncegate restores that value's id.
+func TestOldRecordOutlivesALossOfTheStore(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	one := NewRig(t, Sharing(t, server))
+	write(t, one, "k", "k=2#b", "k")
+	server.Await(t, "oncegate:mark:", "eval", "return table.concat(redis.call('KEYS', '*'))", 0)
+	server.Do(t, "flushall")
+	Eventually(t, "the id is restored", func() bool { return one.Keys.Stats().StoreLost > 0 })
+	write(t, beside(t, one, Sharing(t, server)), "k=2#b")
+	Expect(t, "the last value", lastValues(one, t)["k"], "2")
+}
+
+// A client with acks=0 replays two values. The store is down during the first, which Oncegate knows or not.
+func TestReplayWithoutAcksAcrossAnOutage(t *testing.T) {
+	t.Parallel()
+	for _, isKnown := range []bool{false, true} {
+		server := redis.Start(t)
+		first := newTopicRig(t, "compact", Sharing(t, server))
+		write(t, first, "k=1#a", "k=2#b")
+		r := first
+		if !isKnown {
+			r = beside(t, first, Sharing(t, server))
+		}
+		c := r.Dial(t)
+		replay := func(words string) {
+			req := rows(words)
+			req.Acks = 0
+			c.Send(req)
+			c.CaughtUp()
+		}
+		server.Do(t, "acl", "setuser", "default", "-set")
+		Eventually(t, "the store is down", func() bool { return r.Keys.Stats().StoreDown })
+		replay("k=1#a")
+		server.Do(t, "acl", "setuser", "default", "+set")
+		Eventually(t, "the store is back", func() bool { return !r.Keys.Stats().StoreDown })
+		replay("k=2#b")
+		Expect(t, fmt.Sprint("the last value; known ", isKnown), lastValues(r, t)["k"], "2")
+	}
+}

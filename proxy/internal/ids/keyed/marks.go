@@ -1,7 +1,10 @@
 package keyed
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/ids/replay"
@@ -14,10 +17,11 @@ import (
 type markName struct {
 	recordKey uint64
 	partition int32
+	topic     [16]byte
 }
 
 func (kb *Batch) markName(recordKey uint64) markName {
-	return markName{recordKey, kb.Identity.Partition}
+	return markName{recordKey, kb.Identity.Partition, kb.TopicID}
 }
 
 // changeMarks makes some changes for a batch. The lock is held.
@@ -62,7 +66,7 @@ func (n markName) keyOf(by replay.Stamp) keys.Key {
 func (m *memoryStore) findRestoredMarks() {
 	for _, run := range m.k.enforced.Runs() {
 		m.k.enforced.Each(run, func(key keys.Key, at keys.Place) {
-			if key == (markName{key[0], at.Partition}).key() {
+			if key == (markName{recordKey: key[0], partition: at.Partition}).key() {
 				m.k.withOld.Store(run.Topic().ID, nil)
 			}
 		})
@@ -104,6 +108,8 @@ func (m *memoryStore) saveMarks(kb *Batch, changes []replay.Change) {
 		mark, _ := k.marks.Get(name)
 		if mark.Open != 0 {
 			mark.End = openEnd
+		} else if !mark.IsLive() {
+			mark.End = 0
 		}
 		add(name.key(), mark.End)
 		if kb.Producer.ID >= 0 && mark.By.ProducerID == kb.Producer.ID {
@@ -140,7 +146,7 @@ func (s *sharedStore) readMarks(ctx context.Context, all []*Batch) error {
 		switch {
 		case err == nil:
 			kb.sharedMarks[queries[i].RecordKey] = queries[i].Mark
-		case !s.k.Forward || ctx.Err() != nil:
+		case !s.k.Forward && !kb.IsUnheard || ctx.Err() != nil:
 			return err
 		case kb.Compacted: // a duplicate is better than a wrong last value
 			kb.sharedMarks[queries[i].RecordKey] = replay.Mark{Open: restoredToken, By: replay.Stamp{ProducerID: -1}}
@@ -158,6 +164,23 @@ func (s *sharedStore) saveMarks(kb *Batch, all []replay.Change) {
 	if sent := s.server.ChangeMarks(kb.partition(), all, s.k.WindowOf(kb.Rule)); sent != nil {
 		kb.openings = append(kb.openings, sent)
 	}
+}
+
+// ownMarks implements keystore.OwnMarks.
+func (s *sharedStore) ownMarks() (all []keystore.MarkQuery, window time.Duration) {
+	k := s.k
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for name, mark := range k.marks.All {
+		if mark.IsLive() {
+			all = append(all, keystore.MarkQuery{In: keystore.Partition{Topic: name.topic, Index: name.partition}, RecordKey: name.recordKey, Mark: mark})
+		}
+	}
+	slices.SortFunc(all, func(a, b keystore.MarkQuery) int { return cmp.Compare(a.RecordKey, b.RecordKey) })
+	for _, rule := range k.Rules().all {
+		window = max(window, k.WindowOf(&rule))
+	}
+	return all, window
 }
 
 func (kb *Batch) partition() keystore.Partition {

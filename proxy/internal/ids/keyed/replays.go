@@ -99,14 +99,18 @@ func (kb *Batch) decodeRecordKeys(raw []byte) []keys.Row {
 	return kb.recordKeysOf(decoded, len(kb.Records))
 }
 
-// HasDeletedRecordKey reports whether this process has written an old record for one of the batch's record keys.
+// HasDeletedRecordKey reports whether this process has written the last record of one of the batch's record keys, and that
+// is an old one.
 func (kb *Batch) HasDeletedRecordKey(k *Keys) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return slices.ContainsFunc(kb.RecordKeys, func(row keys.Row) bool { return k.marks.Has(kb.markName(row.Key)) })
+	return slices.ContainsFunc(kb.RecordKeys, func(row keys.Row) bool {
+		mark, _ := k.marks.Get(kb.markName(row.Key))
+		return mark.IsLive()
+	})
 }
 
-// HasValuesAfterTombstone reports whether the batch has new values that close open marks.
+// HasValuesAfterTombstone reports whether the batch has new values that end marks.
 func (kb *Batch) HasValuesAfterTombstone() bool { return kb.replay != nil && kb.replay.HasClosings() }
 
 // Overtaken returns replay.Findings.Overtaken.
@@ -115,6 +119,20 @@ func (kb *Batch) Overtaken() int {
 		return 0
 	}
 	return kb.replay.Overtaken
+}
+
+// Unchecked returns the batch that stands for raw, which has count of kb's records, and is written without a check. On a
+// compacted topic, or beside a tombstone, they count as old records.
+func (kb *Batch) Unchecked(raw []byte, count int) *Batch {
+	rest := &Batch{Origin: kb.Origin, Content: Content{Identity: kb.Identity, Records: make([]keys.Record, count)}}
+	rest.Producer.ID = -1
+	for i := range count {
+		rest.WithoutID = append(rest.WithoutID, records.Lacking{Record: i, Tombstone: true})
+	}
+	if kb.Compacted || slices.ContainsFunc(kb.WithoutID, func(l records.Lacking) bool { return l.Tombstone }) {
+		rest.ensureRecordKeys(raw)
+	}
+	return rest
 }
 
 // openEarly opens the marks of a batch's tombstones, before its ids are looked up.

@@ -24,6 +24,7 @@ type sharedStore struct {
 
 func (s *sharedStore) open() error {
 	s.searches.Min = maxRemembered / 2
+	s.server.SetOwnMarks(s.ownMarks)
 	s.k.makeTable(1) // the table holds only the rules' windows
 	for _, share := range s.k.enforced.Shares() {
 		share.AddedSince(0) // other Oncegates may have had these rules for a long time

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 )
 
-// In each turn, the core gives a verdict, which names at most one slot. Nearly all batches need one turn: all their ids
+// In each turn, dedup/keys gives a verdict, which names at most one slot. Nearly all batches need one turn: all their ids
 // are stored already, or the new records go into one new slot. But some ids may be pending in an older slot, and nobody
 // knows yet whether they are stored. Their records must go into that same slot, so that the broker recognises a second
 // copy. The job finds out what the slot holds, and asks the core again. The last turn handles the remaining records.

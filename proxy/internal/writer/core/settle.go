@@ -23,7 +23,7 @@ const (
 	Stored    Outcome = iota + 1
 	NotStored         // it is not stored, and never will be
 	InDoubt           // it may be stored, now or later
-	// Unstamped is not final: the part's stamp is void, and the part waits for another.
+	// Unstamped is not final: the part has no valid stamp, and waits for one of the writer's.
 	Unstamped
 )
 
