@@ -118,7 +118,7 @@ func runOncegate(t *testing.T, environ []string, args ...string) string {
 func TestPaymentsSettingsAreAccepted(t *testing.T) {
 	t.Parallel()
 	environ := append(readManifest(t).settings(), "UPSTREAM_BROKERS=kafka-1.kafka:9093")
-	if out := runOncegate(t, environ, "config"); !strings.Contains(out, "dead-letter=payments-left-out") {
+	if out := runOncegate(t, environ, "config"); !strings.Contains(out, "dead-letter=drill-left-out") {
 		t.Errorf("the rule is missing:\n%s", out)
 	}
 }
@@ -133,7 +133,7 @@ func TestPaymentsAreStoredOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "payments", "payments-left-out"))
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "drill", "drill-left-out"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestPaymentsAreStoredOnce(t *testing.T) {
 	}
 	pods.Wait()
 
-	out := runOncegate(t, environ, "audit", "--topic", "payments", "--by", "json:payment_id")
+	out := runOncegate(t, environ, "audit", "--topic", "drill", "--by", "json:payment_id")
 	if !strings.Contains(out, "records: 10,") || !strings.Contains(out, "Nothing found") {
 		t.Errorf("want each of 10 payments once:\n%s", out)
 	}
