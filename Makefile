@@ -110,7 +110,7 @@ unit race suites clusters faults long: export NOT_RUN_FILE := $(CURDIR)/.not-run
 # Real Kafka comes last, and alone. Beside the compiler or other tests, its controller starves.
 unit:
 	@rm -f $(NOT_RUN_FILE)
-	@code=0; $(TEST) -p 4 $(UNITS) || code=1; \
+	@code=0; $(TEST) -p 4 -parallel 6 $(UNITS) || code=1; \
 		$(TEST) -parallel 4 ./test/e2e || code=1; \
 		$(NOT_RUN); exit $$code
 

@@ -56,6 +56,7 @@ func newRig(t *testing.T, change ...func(*proxy.Config)) *rig {
 		t.Fatal(err)
 	}
 	r := &rig{t: t, proxy: p, broker: broker, moved: make(map[string]bool)}
+	reachesBroker := cluster == cfg.Cluster
 	cluster = cfg.Cluster
 	r.server = NewServer(p, cluster, "1.2.3")
 	ctx, cancel := context.WithCancel(context.Background())
@@ -70,6 +71,9 @@ func newRig(t *testing.T, change ...func(*proxy.Config)) *rig {
 		cancel()
 		running.Wait()
 	})
+	if reachesBroker { // until then, the page says that no broker answers
+		r.eventually("Kafka answers", func() bool { return cluster.Err() == nil })
+	}
 	return r
 }
 
