@@ -10,7 +10,7 @@ import "slices"
 // broker would then acknowledge the other batch, too, since it does not compare contents.
 
 // Fine holds 48 more bits of the digest of a record's content; Record.Sum holds the other 16. The zero
-// Fine means that these bits are not known. If Sum is 0, Fine is a digest of some parts; see OfParts.
+// Fine means that these bits are not known. If Sum is 0, Fine is a digest of some parts; see compared.go.
 type Fine [6]byte
 
 // Exact returns the Sum and the Fine for a digest of a record's content. Neither is zero.

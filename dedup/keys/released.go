@@ -18,7 +18,7 @@ type Row struct {
 //
 // Deprecated: the proxy does not use it. It keeps such record keys with the ids.
 type Tombstones struct {
-	deleted recent.Map[uint64, *tombstone] // by Row.Key
+	deleted *recent.Map[uint64, *tombstone] // by Row.Key
 	count   uint64
 	shared  bool
 }
@@ -49,7 +49,7 @@ type Stamp struct {
 // many. It numbers them from start on; no earlier process may have used these numbers. shared says that
 // the tables come from Shared.
 func NewTombstones(limit int, start uint64, shared bool) *Tombstones {
-	return &Tombstones{deleted: recent.Map[uint64, *tombstone]{Min: limit}, count: start, shared: shared}
+	return &Tombstones{deleted: &recent.Map[uint64, *tombstone]{Min: limit}, count: start, shared: shared}
 }
 
 // Meets reports whether a tombstone has deleted one of these record keys.

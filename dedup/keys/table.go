@@ -17,7 +17,7 @@ type Record struct {
 	Sum  uint16 // a digest of the content, 0 if it does not matter
 	// Fine is a longer Sum: a finer digest of the content. With conflict=reject, a record has both. It is then
 	// refused if its id is known with other content. This package calls such a record "exact". With compare=, a
-	// record has only a Fine, which also says whether it is exact; see OfParts.
+	// record has only a Fine, which also says whether it is exact; see compared.go.
 	Fine Fine
 }
 

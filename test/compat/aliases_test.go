@@ -50,6 +50,9 @@ func changesOf(old, later *apidiff.Module) []apidiff.Change {
 // may move to another folder, and these have got other names.
 var renamed = map[string]string{"produceerr.Meaning": "meaning.Meaning", "produceerr.SequenceAction": "meaning.Fate"}
 
+// These packages have moved to another internal folder. The value is the path above their former one.
+var formerlyBelow = map[string]string{"pidpool": "/proxy"}
+
 // giveFormerNames gives each internal type a name that is the same in all releases, until undo is called.
 func giveFormerNames(m *apidiff.Module) (undo func()) {
 	real := make(map[*types.TypeName]types.TypeName)
@@ -64,6 +67,9 @@ func giveFormerNames(m *apidiff.Module) (undo func()) {
 			visit(imported)
 		}
 		above, _, isInternal := strings.Cut(p.Path(), "/internal/")
+		if former, hasMoved := formerlyBelow[p.Name()]; hasMoved {
+			above = m.Path + former
+		}
 		for _, name := range p.Scope().Names() {
 			if obj, ok := p.Scope().Lookup(name).(*types.TypeName); ok && isInternal {
 				pkg, former, _ := strings.Cut(cmp.Or(renamed[p.Name()+"."+name], p.Name()+"."+name), ".")

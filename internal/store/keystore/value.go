@@ -19,7 +19,7 @@ import (
 // P is an id that is pending in this slot, and S one that is stored there. The topic is a part of the digest.
 // Q and T are written for a rule that refuses conflicts. A release that can't read them has no such
 // rule, and must not answer for these ids: it would give a success for other content. T is also written for a rule
-// that compares only some parts. The first two bytes of the digest are 0 then; see keys.OfParts.
+// that compares only some parts. The first two bytes of the digest are 0 then; see package compared.
 //
 // This is format 1. Oncegates of different releases share a store during a rollout, so it never
 // changes:
