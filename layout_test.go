@@ -34,7 +34,7 @@ var allowed = map[string]string{
 	"dedup":                               "",
 	"dedup/cold":                          "dedup",
 	"dedup/emulate":                       "",
-	"dedup/keys":                          "",
+	"dedup/keys":                          "compared",
 	"dedup/stamp":                         "",
 	"internal/audit":                      "identity",
 	"internal/audit/export":               "audit fields identity scan",
@@ -52,6 +52,7 @@ var allowed = map[string]string{
 	"internal/config/origin":              "",
 	"internal/config/properties":          "",
 	"internal/config/secrets":             "",
+	"internal/ids/compared":               "",
 	"internal/ids/identity":               "origin",
 	"internal/ids/match":                  "",
 	"internal/ids/replay":                 "",
@@ -61,7 +62,7 @@ var allowed = map[string]string{
 	"internal/kafka/kafkalog":             "emulate pool resolver",
 	"internal/kafka/kafkalog/lockstep":    "",
 	"internal/kafka/produceerr":           "",
-	"internal/kafka/records":              "identity keys match replay stamp",
+	"internal/kafka/records":              "compared identity keys match replay stamp",
 	"internal/kafka/resolver":             "",
 	"internal/kafka/sequence":             "",
 	"internal/kafka/wire":                 "",
@@ -126,7 +127,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr produceerr recent sequence wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/replay", "internal/kafka/resolver", "proxy/internal/writer/core"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/kafka/resolver", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

@@ -17,7 +17,7 @@ import (
 
 // counted returns the counters of messages that are not zero.
 func counted(r *Rig) map[string]uint64 {
-	m := counts.Of(r.Stats())
+	m := &r.Stats().Messages
 	all := map[string]*atomic.Uint64{"id": &m.ByID, "retry": &m.Retried, "sent again": &m.SentAgain, "idempotent": &m.Idempotent, "unsure": &m.Unsure, "conflicts": &m.Conflicts}
 	for e, words := range counts.Exceptions {
 		all[words.Name] = &m.Hit[e]

@@ -3,7 +3,6 @@ package proxy
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/internal/report/retries"
 	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
@@ -46,7 +45,7 @@ func (p *Proxy) watchOutages() {
 	_, silent := p.cfg.Cluster.Silent()
 	_, unreachable := p.kafka.Unreachable()
 	if broken != p.brokenLinks || silent != nil || unreachable != nil {
-		retries.Of(p.receipts).Resent.NoteOutage(time.Now().UnixMilli())
+		p.receipts.Watch.Resent.NoteOutage(time.Now().UnixMilli())
 	}
 	p.brokenLinks = broken
 }

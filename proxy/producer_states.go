@@ -101,7 +101,7 @@ func (p *Proxy) ProducerStates() (all []ProducerState, more bool) {
 
 // withFailing adds the clients that have got nothing but errors for a partition.
 func (p *Proxy) withFailing(all []ProducerState, seen *roster.View) []ProducerState {
-	unlisted := counts.Of(&p.stats).Failures.All()
+	unlisted := p.stats.Messages.Failures.All()
 	for _, s := range all {
 		delete(unlisted, counts.Target{Client: s.ClientID, Host: s.Host, Topic: s.Topic, Partition: s.Partition})
 	}

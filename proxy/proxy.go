@@ -14,7 +14,6 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
 	"github.com/oncegate/oncegate/internal/config/credentials"
-	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
 	"github.com/oncegate/oncegate/internal/store/journal"
@@ -158,10 +157,10 @@ func Start(cfg Config) (*Proxy, error) {
 		Log:     p.log,
 		Stats:   &p.stats,
 	}
-	p.common.Notices.Unlisted = &counts.Of(&p.stats).Unlisted
-	p.common.Notices.Sightings = &counts.Of(&p.stats).Sightings
+	p.common.Notices.Unlisted = &p.stats.Messages.Unlisted
+	p.common.Notices.Sightings = &p.stats.Messages.Sightings
 	deadLetterKafka := deadletter.Kafka{Brokers: cfg.Bootstrap, Dialer: cfg.Dialer}
-	p.common.DeadLetters = deadletter.NewWriter(deadLetterKafka, &counts.Of(&p.stats).DeadLetters, p.log)
+	p.common.DeadLetters = deadletter.NewWriter(deadLetterKafka, &p.stats.Messages.DeadLetters, p.log)
 	var err error
 	p.idle, err = cold.New(cfg.CacheBytes)
 	if err != nil {

@@ -2,8 +2,6 @@ package proxy
 
 import (
 	"time"
-
-	"github.com/oncegate/oncegate/internal/report/counts"
 )
 
 // windowBytes is the memory that a producer's window takes, with its share of the map.
@@ -32,7 +30,7 @@ func (p *Proxy) tick() {
 		p.keys.Sweep(time.Now(), now, uint32(p.cfg.Idle/time.Second))
 		p.noticeLosses()
 		p.watchOutages()
-		counts.Of(&p.stats).Failures.Sweep(time.Now(), p.cfg.Idle)
+		p.stats.Messages.Failures.Sweep(time.Now(), p.cfg.Idle)
 		if p.cfg.Journal != nil && now%trimEvery == 0 {
 			p.receipts.Trim()
 		}

@@ -12,7 +12,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
@@ -24,8 +23,6 @@ type Broker struct {
 
 // Cluster knows the brokers of the Kafka cluster, and sends them Oncegate's own requests.
 type Cluster struct {
-	clusterAccess
-
 	cfg       Config
 	dialer    *Dialer
 	reach     *dial.Reach
@@ -72,7 +69,6 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 		links:   links{inUse: make(map[string]chan struct{})},
 		watch:   watchlist{topics: make(map[string]*watched)},
 	}
-	c.clusterAccess = kafkalog.NewClusterAccess(leaderBrokers{c})
 	return c
 }
 

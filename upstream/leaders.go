@@ -73,8 +73,8 @@ func (c *Cluster) logOf(topic string, index int32) kafkalog.Log {
 	return kafkalog.Uncached(c, topic, index)
 }
 
-// clusterAccess lets a kafkalog.LeaderClient use a Cluster. The alias keeps the embedded field unexported.
-type clusterAccess = kafkalog.ClusterAccess
+// Leaders returns the way to the partitions' leaders, for reading their logs.
+func (c *Cluster) Leaders() kafkalog.Brokers { return leaderBrokers{c} }
 
 // leaderBrokers implements kafkalog.Brokers.
 type leaderBrokers struct{ c *Cluster }

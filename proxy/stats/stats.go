@@ -47,9 +47,5 @@ type Counters struct {
 	Repeats            Repeats       // the last records whose id was known
 	Counted            Counted       // lets Rules count a stored record once
 
-	//lint:ignore U1000 counts.Of reads it
-	ofMessages
+	Messages counts.Messages // what the status page and the metrics say about single messages
 }
-
-//lint:ignore U1000 it is embedded
-type ofMessages = counts.Holder

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 var (
@@ -18,9 +20,18 @@ var (
 // another goroutine, and the trace can differ. tries is how often TestDigests runs a seed for that reason.
 const tries = 3
 
+// skipIfShuffled skips a test that compares traces. With the race detector, Go runs ready goroutines in a random order
+// on purpose, and under a rule each partition has a goroutine.
+func skipIfShuffled(t *testing.T) {
+	if tier.HasRaceDetector {
+		t.Skip("run it without -race")
+	}
+}
+
 // Runs of the same seed have the same trace. Each seed runs equally often, and all runs count. A
 // suspended process changes a few traces. Chance in the code, such as the order of a map, changes many.
 func TestDeterminism(t *testing.T) {
+	skipIfShuffled(t)
 	const runsOfASeed = 4
 	all, odd := 0, 0
 	eachPlace(t, func(t *testing.T, place keyPlace) {

@@ -124,6 +124,7 @@ func TestKafkaAlone(t *testing.T) {
 
 // Two runs of the same plan with streams have the same trace.
 func TestSameStreamTraces(t *testing.T) {
+	skipIfShuffled(t)
 	for _, kind := range streamKinds {
 		t.Run(kind.name, func(t *testing.T) {
 			for seed := range uint64(max(1, seeds()/100)) {

@@ -2,4 +2,5 @@
 
 package tier
 
-const raceDetector = false
+// HasRaceDetector says whether the tests were built with -race.
+const HasRaceDetector = false

@@ -2,4 +2,5 @@
 
 package tier
 
-const raceDetector = true
+// HasRaceDetector says whether the tests were built with -race.
+const HasRaceDetector = true

@@ -50,7 +50,7 @@ func Long(t *testing.T) {
 // make suites.
 func WithoutRace(t *testing.T) {
 	t.Helper()
-	if raceDetector {
+	if HasRaceDetector {
 		t.Skip("run it without -race")
 	}
 	belongsTo(t, "suites")

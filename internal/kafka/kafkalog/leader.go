@@ -49,17 +49,8 @@ type Brokers interface {
 	IsClosed(err error) bool
 }
 
-// Cluster is a type that embeds a ClusterAccess. In the product, it is an *upstream.Cluster.
-type Cluster interface{ clusterBrokers() Brokers }
-
-// ClusterAccess lets this package get the Brokers of a type that embeds it. That type is public, and
-// needs no exported method for this.
-type ClusterAccess struct{ brokers Brokers }
-
-// NewClusterAccess returns the value that a Cluster embeds.
-func NewClusterAccess(brokers Brokers) ClusterAccess { return ClusterAccess{brokers} }
-
-func (a ClusterAccess) clusterBrokers() Brokers { return a.brokers }
+// Cluster is an *upstream.Cluster in the product.
+type Cluster interface{ Leaders() Brokers }
 
 // Log returns a partition's log. It uses the known leader, and asks for the leader only after a failure.
 func (lc *LeaderClient) Log(c Cluster, topic string, index int32) Log {
@@ -98,7 +89,7 @@ func (to leaderRoute) Believing(broker int32) Route {
 // Run calls f once more if the known leader was wrong, or if the broker has closed the connection. A new
 // connection then shows whether the leader has stopped.
 func (to leaderRoute) Run(ctx context.Context, f func(*Reader) error) (err error) {
-	brokers := to.cluster.clusterBrokers()
+	brokers := to.cluster.Leaders()
 	addr, known := to.knownLeader(brokers)
 	if !known {
 		addr, err = brokers.FindLeader(to.topic, to.index)

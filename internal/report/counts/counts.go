@@ -34,12 +34,3 @@ type Messages struct {
 
 // Stopped returns how many duplicates Kafka alone would have stored.
 func (m *Messages) Stopped() uint64 { return m.ByID.Load() + m.Retried.Load() + m.SentAgain.Load() }
-
-// Holder adds counters to an exported struct without adding to its API. The struct embeds it under an
-// unexported name.
-type Holder struct{ held Messages }
-
-func (h *Holder) messages() *Messages { return &h.held }
-
-// Of returns the counters of a struct that embeds a Holder.
-func Of(h interface{ messages() *Messages }) *Messages { return h.messages() }

@@ -65,14 +65,6 @@ type writerCounts struct {
 	compared int // how many of its messages were compared since those records last changed
 }
 
-// Holder adds a Watch to an exported struct without adding to its API, as counts.Holder does with counters.
-type Holder struct{ held Watch }
-
-func (h *Holder) watch() *Watch { return &h.held }
-
-// Of returns the Watch of a struct that embeds a Holder.
-func Of(h interface{ watch() *Watch }) *Watch { return h.watch() }
-
 // Follow updates the watch after a copy has changed. The copy must not change during the call.
 func (w *Watch) Follow(c *stamp.Copy, now int64) {
 	w.mu.Lock()

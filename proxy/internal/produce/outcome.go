@@ -5,7 +5,6 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
-	"github.com/oncegate/oncegate/internal/report/retries"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
@@ -30,5 +29,5 @@ func (s *Pipeline) noteOutcome(p *step.Request, i int, topic []byte, id [16]byte
 	}
 	now := time.Now()
 	failures.Fail(to, counts.Failure{Code: code, Local: isLocal, Idempotent: b.Tracked.Link != 0, Last: now})
-	retries.Of(s.cfg.Receipts).Resent.NoteFailure(s.client.Digest(), now.UnixMilli())
+	s.cfg.Receipts.Watch.Resent.NoteFailure(s.client.Digest(), now.UnixMilli())
 }

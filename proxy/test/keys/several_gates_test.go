@@ -156,7 +156,7 @@ func TestJobRunsAgain(t *testing.T) {
 				write(t, r, "k=2#b")
 				write(t, r, "k=1#a", "k=2#b")
 				Expect(t, fmt.Sprint("the last value of ", c), lastValues(r, t)["k"], c.last)
-				Expect(t, fmt.Sprint("counted for ", c), counts.Of(r.Stats()).Hit[counts.Overtaken].Load(), c.counted)
+				Expect(t, fmt.Sprint("counted for ", c), r.Stats().Messages.Hit[counts.Overtaken].Load(), c.counted)
 			}
 		}
 	})

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -21,7 +20,7 @@ type sample struct {
 }
 
 func takeSample(s *stats.Counters) (now sample) {
-	now.stopped = counts.Of(s).Stopped()
+	now.stopped = s.Messages.Stopped()
 	now.protected = s.RecordsProtected.Load()
 	now.timed, _, now.upTo = s.Added.Read()
 	return now

@@ -48,7 +48,7 @@ type Messages struct {
 }
 
 func messagesOf(p *proxy.Proxy) Messages {
-	m := counts.Of(p.Stats())
+	m := &p.Stats().Messages
 	totals := Messages{
 		ByID:       m.ByID.Load(),
 		Retried:    m.Retried.Load(),

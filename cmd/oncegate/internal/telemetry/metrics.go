@@ -8,7 +8,6 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
-	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -203,7 +202,7 @@ var proxyMetrics = []metric{
 		name: "dead_letters_total", kind: counter, labels: []string{"result"},
 		help: "Messages for the topic that a rule names with dead-letter=. written: Kafka has stored them there; failed: it has not, so their client got a retriable error.",
 		values: func(r *reading, emit emitFunc) {
-			letters := &counts.Of(r.stats).DeadLetters
+			letters := &r.stats.Messages.DeadLetters
 			emit(float64(letters.Written.Load()), "written")
 			emit(float64(letters.Failed.Load()), "failed")
 		},
@@ -271,7 +270,7 @@ var proxyMetrics = []metric{
 	{
 		name: "upstream_errors_hidden_total", kind: counter,
 		help:   "Errors and broken connections after which Oncegate sent a partition's batches again by itself. Their clients saw only a delay.",
-		values: single(func(r *reading) uint64 { return counts.Of(r.stats).Hidden.Load() }),
+		values: single(func(r *reading) uint64 { return r.stats.Messages.Hidden.Load() }),
 	},
 	{
 		name: "upstream_resends_total", kind: counter,

@@ -58,7 +58,7 @@ func (s *status) signs(v *scene) []sign {
 	for _, n := range s.proxy.Notices() {
 		one := sign{Subject: Subject{n.ClientID, n.Topic, n.Detail}, what: n.What, remedy: n.Remedy, since: n.At, more: n.More}
 		concern := counts.Concern{What: n.What, Client: n.ClientID, Topic: n.Topic}
-		one.last, one.ruleChanged = counts.Of(s.proxy.Stats()).Sightings.Of(concern).Last()
+		one.last, one.ruleChanged = s.proxy.Stats().Messages.Sightings.Of(concern).Last()
 		all = append(all, one)
 	}
 	all = slices.Concat(all, s.Warnings.signs(v.now), s.outages(v))

@@ -113,7 +113,7 @@ func (s *status) askKafka() {
 
 // watchAnswers finds out whether writes have waited since its last call, without any answer.
 func (s *status) watchAnswers() {
-	answered := counts.Of(s.proxy.Stats()).Failures.TakeAnswered()
+	answered := s.proxy.Stats().Messages.Failures.TakeAnswered()
 	isWaiting := s.proxy.InFlight() > 0
 	s.stalled.Store(s.wasWaiting && isWaiting && !answered)
 	s.wasWaiting = isWaiting

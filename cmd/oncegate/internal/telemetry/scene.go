@@ -26,7 +26,7 @@ type scene struct {
 
 // look reads the scene.
 func (s *status) look() *scene {
-	v := &scene{keys: s.proxy.KeyStats(), rules: s.proxy.RuleStates(), failures: counts.Of(s.proxy.Stats()).Failures.All()}
+	v := &scene{keys: s.proxy.KeyStats(), rules: s.proxy.RuleStates(), failures: s.proxy.Stats().Messages.Failures.All()}
 	v.producers, v.more, v.listedAt = s.allProducers()
 	v.now = time.Now()
 	v.index()

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
-	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
 )
 
@@ -79,7 +78,7 @@ func (s *Server) ShowStatus(local bool) (stop func()) {
 	sampling.Go(p.sample)
 	studying, stopStudying := context.WithCancel(context.Background())
 	p.conflicts.Cluster, p.conflicts.Registry = s.cluster, s.Registry
-	samples := counts.Of(s.proxy.Stats()).ConflictSamples.Listen()
+	samples := s.proxy.Stats().Messages.ConflictSamples.Listen()
 	sampling.Go(func() { p.conflicts.Run(studying, samples) })
 	return func() {
 		stopStudying()
@@ -121,7 +120,7 @@ func (s *status) allProducers() (all []proxy.ProducerState, more bool, at time.T
 func (s *status) state(q producerQuery) *State {
 	s.askKafka()
 	counters, now := s.proxy.Stats(), takeSample(s.proxy.Stats())
-	v, unlisted := s.look(), &counts.Of(counters).Unlisted
+	v, unlisted := s.look(), &counters.Messages.Unlisted
 	signs := s.signs(v)
 	all := withdrawPromises(v.producers, signs, unlisted)
 	t := &State{
@@ -161,7 +160,7 @@ func (s *status) state(q producerQuery) *State {
 	if known := s.cluster.Brokers(); len(known) > 0 {
 		broker = known[0].Addr
 	}
-	addDeadLetters(t.Rules, v, counts.Of(counters).DeadLetters.BySource(), broker)
+	addDeadLetters(t.Rules, v, counters.Messages.DeadLetters.BySource(), broker)
 	for _, one := range s.proxy.Stats().Stopped.Last() {
 		t.Stopped = append(t.Stopped, Stopped{
 			At:        one.At,

@@ -35,7 +35,7 @@ func (c *Client) HadBatch(at topics.Partition, resp Success, newest int64) (had 
 }
 
 // Counts returns the counters of messages.
-func (c *Client) Counts() *counts.Messages { return counts.Of(c.Common.Stats) }
+func (c *Client) Counts() *counts.Messages { return &c.Common.Stats.Messages }
 
 // CountStopped counts duplicates that were stopped for this client. If Kafka alone might have dropped a first
 // attempt, its duplicate counts as unsure instead; see counts.Abandoned.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/frame"
-	"github.com/oncegate/oncegate/internal/report/retries"
 	"github.com/oncegate/oncegate/internal/store/journal"
 )
 
@@ -68,7 +67,7 @@ func (b *Batch) forget() {
 // mu.
 func (r *Table) syncChanged() {
 	for _, c := range r.table.Changed() {
-		retries.Of(r).Follow(c, time.Now().UnixMilli())
+		r.Watch.Follow(c, time.Now().UnixMilli())
 		if n := r.notes[c]; c.Gone() {
 			n.Remove()
 			delete(r.notes, c)

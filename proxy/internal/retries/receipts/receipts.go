@@ -49,12 +49,8 @@ type Table struct {
 	notes         map[*stamp.Copy]*journal.Note
 	locations     map[*stamp.Copy]Location // only for copies that a writer has sent
 
-	//lint:ignore U1000 retries.Of reads it
-	ofRetries
+	Watch retries.Watch // notices the retries that are stored twice
 }
-
-//lint:ignore U1000 it is embedded
-type ofRetries = retries.Holder
 
 // Batch is a stamped batch. Its owner must not pass it to two calls at the same time.
 type Batch struct {
@@ -255,7 +251,7 @@ func (r *Table) Digest(batch []byte) ([]stamp.Record, error) {
 func (r *Table) Delivered(b *Batch) {
 	b.forget()
 	if b.Claims != nil {
-		retries.Of(r).NoteRecognised(b.Claims)
+		r.Watch.NoteRecognised(b.Claims)
 		r.change(func(t *stamp.Table) { t.End(b.Claims) })
 	}
 }
@@ -303,7 +299,7 @@ const recordBytes = 200
 // Sweep ends receipts that are too old, and the oldest ones if there are too many.
 func (r *Table) Sweep(now time.Time) {
 	expired := now.Add(-r.cfg.TTL).UnixMilli()
-	retries.Of(r).Sweep(expired, now.UnixMilli())
+	r.Watch.Sweep(expired, now.UnixMilli())
 	r.change(func(t *stamp.Table) {
 		early := t.Sweep(expired, int(r.cfg.Memory/recordBytes))
 		if early > 0 {

@@ -6,7 +6,6 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/report/counts"
-	"github.com/oncegate/oncegate/internal/report/retries"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
 )
@@ -22,7 +21,7 @@ func (s *Step) noticeRetries(st *step.Stamp, i int) {
 	if s.client.Disconnected.Load() { // the client sent this batch before it knew of a failure, so this is no retry
 		return
 	}
-	watch, part := retries.Of(s.cfg.Receipts), &s.view.Partitions[i]
+	watch, part := &s.cfg.Receipts.Watch, &s.view.Partitions[i]
 	isNew := s.client.Produced <= maxCompared
 	mustCompare := watch.Wants(st.Place, int(part.Batch.RecordCount), isNew)
 	if !mustCompare {
@@ -46,7 +45,7 @@ func (s *Step) watchAcknowledged(part *writer.Part) {
 	if p.Batches[part.Index].LeftOut > 0 || p.Acks0 || s.client.Disconnected.Load() {
 		return
 	}
-	watch, now := retries.Of(s.cfg.Receipts), time.Duration(s.cfg.Clock.Now())
+	watch, now := &s.cfg.Receipts.Watch, time.Duration(s.cfg.Clock.Now())
 	mustCompare := s.late.NoteResponse(now, now-time.Duration(p.Since))
 	digests := func() []stamp.Record {
 		all, _ := s.cfg.Receipts.Digest(part.Batch) // nil if it can't be read
@@ -68,7 +67,7 @@ func (s *Step) watchAcknowledged(part *writer.Part) {
 
 // noticeResent tells the user if a part repeats acknowledged messages after a failure. It reports whether it may.
 func (s *Step) noticeResent(part *writer.Part, digests func() []stamp.Record) (isSuspect bool) {
-	watch, second := retries.Of(s.cfg.Receipts), s.cfg.Clock.Seconds()
+	watch, second := &s.cfg.Receipts.Watch, s.cfg.Clock.Seconds()
 	if !s.budget.Takes(len(part.Batch), second) || !watch.ForResent.Takes(second) {
 		return false
 	}
