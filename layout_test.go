@@ -67,6 +67,7 @@ var allowed = map[string]string{
 	"internal/kafka/sequence":             "",
 	"internal/kafka/wire":                 "",
 	"internal/recent":                     "",
+	"internal/sorting":                    "",
 	"internal/report/counts":              "",
 	"internal/report/retries":             "counts stamp",
 	"internal/socket/faults":              "peer",
@@ -125,7 +126,7 @@ var allowed = map[string]string{
 // them, or anything in test/, or package testing.
 var forTests = []string{"proxy/test"}
 
-const everywhere = "input kafkaerr produceerr recent sequence wire"
+const everywhere = "input kafkaerr produceerr recent sequence sorting wire"
 
 var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/kafka/resolver", "proxy/internal/writer/core"}
 

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/sorting"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
@@ -262,7 +263,7 @@ func (c *Cluster) refreshMetadata() error {
 
 // setBrokers sorts brokers and remembers them. It reports whether the list has changed.
 func (c *Cluster) setBrokers(brokers []Broker) (changed bool) {
-	slices.SortFunc(brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.Sort(brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	c.mu.Lock()
 	changed = !slices.Equal(brokers, c.brokers)
 	c.brokers = brokers

@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // FaultKind says what is wrong with a record.
@@ -148,7 +149,7 @@ func (r *Report) addTimes(f Fault, times int64) {
 }
 
 func (r *Report) sort() {
-	slices.SortStableFunc(r.Faults, func(a, b Fault) int {
+	sorting.Sort(r.Faults, func(a, b Fault) int {
 		return cmp.Compare(slices.Index(FaultKinds, a.Kind), slices.Index(FaultKinds, b.Kind))
 	})
 }

@@ -3,7 +3,6 @@ package scan
 import (
 	"context"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // Rule says what an enforced rule would have done with the records.
@@ -151,7 +151,7 @@ func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
 		return
 	}
 	note(r.deletes > 0 && r.LeftOut > 0, "tombstones without an id: %d; after one, a rule stores the repeats for its record key again, so it may leave out fewer", r.deletes)
-	for _, lack := range slices.SortedFunc(maps.Keys(r.lacks), func(a, b identity.Lack) int { return strings.Compare(a.String(), b.String()) }) {
+	for _, lack := range sorting.Sorted(maps.Keys(r.lacks), func(a, b identity.Lack) int { return strings.Compare(a.String(), b.String()) }) {
 		note(true, "records without an id: %d; %s", r.lacks[lack], audit.Printable(lack.String()))
 	}
 	note(o.Identity.Doubt() != "", "%s", audit.Printable(o.Identity.Doubt()))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 const (
@@ -36,7 +37,7 @@ func Judge(s *Sample, window time.Duration) *Advice {
 	j := newJudge(s)
 	j.trySingles()
 	j.tryPairs()
-	slices.SortStableFunc(j.fit, j.better)
+	sorting.Sort(j.fit, j.better)
 	if len(j.fit) == 0 {
 		j.tryWithContent()
 	}
@@ -53,7 +54,7 @@ func newJudge(s *Sample) *judge {
 		j.withValue += number(!r.Tombstone)
 	}
 	j.contents = len(contents)
-	slices.SortStableFunc(j.byTime, func(a, b row) int { return cmp.Compare(a.time, b.time) })
+	sorting.Sort(j.byTime, func(a, b row) int { return cmp.Compare(a.time, b.time) })
 	return j
 }
 
@@ -73,7 +74,7 @@ func (j *judge) choose(limit int, matches func(*field) bool, by func(*field) rol
 			chosen = append(chosen, f)
 		}
 	}
-	slices.SortStableFunc(chosen, func(a, b *field) int { return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(b.Rows, a.Rows)) })
+	sorting.Sort(chosen, func(a, b *field) int { return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(b.Rows, a.Rows)) })
 	return chosen[:min(len(chosen), limit)]
 }
 

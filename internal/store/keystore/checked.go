@@ -5,12 +5,13 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // For each topic, the store keeps the time since which all its ids were checked. The first Oncegate that enforces the rule sets
@@ -91,8 +92,8 @@ func (s *backend) syncChecked(ctx context.Context) error {
 	c := &s.checked
 	c.mu.Lock()
 	maps.DeleteFunc(c.known, func(_ Enforced, t *checkedTopic) bool { return time.Since(t.used) > checkedIdle })
-	inUse := slices.SortedFunc(maps.Keys(c.known), func(a, b Enforced) int { return bytes.Compare(a.Topic[:], b.Topic[:]) })
-	unchecked := slices.SortedFunc(maps.Keys(c.unchecked), func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	inUse := sorting.Sorted(maps.Keys(c.known), func(a, b Enforced) int { return bytes.Compare(a.Topic[:], b.Topic[:]) })
+	unchecked := sorting.Sorted(maps.Keys(c.unchecked), func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
 	for e, t := range c.known {
 		if c.unchecked[e.Topic] {
 			t.since = time.Now().UnixMilli()

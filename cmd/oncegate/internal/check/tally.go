@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // tally counts the ids in the records of one topic. It keeps none of their content.
@@ -110,7 +111,7 @@ func (t *tally) countConflict(id, content uint64) {
 
 // enforce finds the records that the rule would skip, and compares each with its original.
 func (t *tally) enforce() {
-	slices.SortStableFunc(t.rows, func(a, b row) int { return cmp.Compare(a.time, b.time) })
+	sorting.Sort(t.rows, func(a, b row) int { return cmp.Compare(a.time, b.time) })
 	stored, found := make(map[[2]uint64]row), make(fields.Differences)
 	ignored := make(fields.Differences)
 	for _, r := range t.rows {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/sorting"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -105,7 +106,7 @@ func (c *checker) listTopics(ctx context.Context, from *visit) (all []topic, err
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b topic) int { return strings.Compare(a.name, b.name) })
+	sorting.Sort(all, func(a, b topic) int { return strings.Compare(a.name, b.name) })
 	if maxVersion, _ := from.versions.LookupMaxKeyVersion(int16(kmsg.DescribeConfigs)); maxVersion >= 1 {
 		for chunk := range slices.Chunk(all, 500) {
 			if err := c.describeTopicConfigs(ctx, conn, chunk); err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // DeadLetters are the messages that a rule's topics have in its dead-letter topic.
@@ -26,7 +27,7 @@ const (
 
 // addDeadLetters sets the dead letters of each rule that has a topic for them. broker is the address of any broker.
 func addDeadLetters(list []Rule, v *scene, written map[counts.LetterSource]uint64, broker string) {
-	sources := slices.SortedFunc(maps.Keys(written), func(a, b counts.LetterSource) int { return strings.Compare(a.Topic, b.Topic) })
+	sources := sorting.Sorted(maps.Keys(written), func(a, b counts.LetterSource) int { return strings.Compare(a.Topic, b.Topic) })
 	for i := range list {
 		rule := &v.rules[i]
 		if deadLetterOf(rule) == "" {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/sorting"
 	"github.com/oncegate/oncegate/proxy"
 )
 
@@ -84,7 +85,7 @@ func (s *status) signs(v *scene) []sign {
 // merge returns one notice for each cause among the current signs, or among the past ones. The oldest comes first.
 func merge(all []sign, past bool) []Notice {
 	all = slices.DeleteFunc(slices.Clone(all), func(s sign) bool { return s.isPast != past })
-	slices.SortStableFunc(all, func(a, b sign) int { return cmp.Or(a.level.rank()-b.level.rank(), a.order-b.order) })
+	sorting.Sort(all, func(a, b sign) int { return cmp.Or(a.level.rank()-b.level.rank(), a.order-b.order) })
 	type key struct {
 		cause              cause
 		rule, what, remedy string
@@ -112,7 +113,7 @@ func merge(all []sign, past bool) []Notice {
 		index[byCause] = at
 		list[at].add(s)
 	}
-	slices.SortStableFunc(list, func(a, b Notice) int { return a.Since.Compare(b.Since) })
+	sorting.Sort(list, func(a, b Notice) int { return a.Since.Compare(b.Since) })
 	return list
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/sorting"
 	"github.com/oncegate/oncegate/proxy"
 )
 
@@ -123,7 +124,7 @@ func (s *status) watchAnswers() {
 // explains the errors, the new one joins its notice.
 func failingWrites(v *scene, known []sign) (all []sign) {
 	known = slices.DeleteFunc(slices.Clone(known), func(s sign) bool { return s.isPast || s.level != WritesFail })
-	targets := slices.SortedFunc(maps.Keys(v.failures), func(a, b counts.Target) int {
+	targets := sorting.Sorted(maps.Keys(v.failures), func(a, b counts.Target) int {
 		return cmp.Or(strings.Compare(a.Client, b.Client), strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	for _, to := range targets {

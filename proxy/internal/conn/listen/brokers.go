@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"slices"
+
+	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // Broker describes a broker and its state; see proxy.Broker.
@@ -42,6 +43,6 @@ func (l *Listeners) Brokers() []Broker {
 		}
 		all = append(all, one)
 	}
-	slices.SortFunc(all, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+	sorting.Sort(all, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/sorting"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 )
 
@@ -26,7 +27,7 @@ func (b *Broker) LogStartsOnce(all []topics.Partition) (await func() Offsets) {
 }
 
 func (b *Broker) postListOffsets(all []topics.Partition, timestamp int64, post func(kmsg.Request) kafkalog.Await) (await func() Offsets) {
-	all = slices.SortedFunc(slices.Values(all), func(a, b topics.Partition) int {
+	all = sorting.Sorted(slices.Values(all), func(a, b topics.Partition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})
 	req := kmsg.NewPtrListOffsetsRequest()

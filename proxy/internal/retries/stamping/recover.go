@@ -5,12 +5,12 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"slices"
 	"sync"
 
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/sorting"
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
@@ -30,7 +30,7 @@ func Recover(ctx context.Context, cfg *Config, writers *writer.Config, known *to
 	}
 	set := writer.Unattended(ctx, writers, known)
 	defer set.Close()
-	places := slices.SortedFunc(maps.Keys(recovered), func(a, b stamp.Place) int {
+	places := sorting.Sorted(maps.Keys(recovered), func(a, b stamp.Place) int {
 		return cmp.Or(cmp.Compare(a.Client, b.Client), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	var sending sync.WaitGroup
