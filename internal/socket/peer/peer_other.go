@@ -35,6 +35,9 @@ func Widen(net.Conn) {}
 // Narrow does nothing on this system.
 func Narrow(net.Conn) {}
 
+// AcknowledgeAtOnce does nothing on this system.
+func AcknowledgeAtOnce(net.Conn) {}
+
 // LimitUnsent does nothing on this system.
 func LimitUnsent(net.Conn) {}
 

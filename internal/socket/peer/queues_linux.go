@@ -34,6 +34,12 @@ func Widen(conn net.Conn) {
 	_ = control(inner(conn), func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0) })
 }
 
+// AcknowledgeAtOnce makes the kernel acknowledge the next bytes that it receives without its usual delay of 40 ms. A write
+// can end that.
+func AcknowledgeAtOnce(conn net.Conn) {
+	_ = control(inner(conn), func(fd int) error { return unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) })
+}
+
 // maxUnsent is how many bytes may wait in the kernel until the other side has room for them.
 const maxUnsent = 128 << 10
 

@@ -3,6 +3,7 @@ package relay
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/socket/peer"
@@ -14,6 +15,7 @@ type outbox struct {
 	mu        sync.Mutex // serialises writing to the client
 	parts     [][]byte   // responses that are buffered but not written yet
 	size      int64      // bytes in parts
+	responses int        // how many were buffered since the last write
 	writer    frame.Writer
 	toRelease *pending     // list of answered requests whose memory parts still refers to, newest first
 	offered   atomic.Int64 // bytes that were offered to the kernel, or are about to be
@@ -83,6 +85,7 @@ func (o *outbox) buffer(p *pending, response []byte) {
 		o.early, response = false, response[1:]
 	}
 	o.append(response)
+	o.responses++
 	p.upTo = o.offered.Load() + o.size
 	if !o.s.client.MissesRecorded.Load() && p.ReportsStampedSuccess() {
 		if p.cost > 0 {
@@ -126,12 +129,13 @@ func (o *outbox) flush() {
 	o.mu.Lock()
 	o.s.watch.Writing(o.s.cfg.Clock, &o.s.cfg.Stats.Added)
 	held := o.takeHeld()
+	var pause int64 // since the last write
 	if len(o.parts) > 0 && !o.s.client.Disconnected.Load() {
 		now := o.s.cfg.Clock.Now()
 		if o.s.pipe.HasStamped() && o.hasBacklog(now) {
 			o.writeFirstByte(now)
 		}
-		o.wroteAt.Store(now)
+		pause = now - o.wroteAt.Swap(now)
 	}
 	var err error
 	if len(o.parts) > 0 && !o.s.client.Disconnected.Load() {
@@ -151,8 +155,13 @@ func (o *outbox) flush() {
 	o.s.mu.Lock()
 	o.countUnconfirmed()
 	ask := o.hasMoreUnconfirmedThan(2*MaxUnconfirmed, 2*maxUnconfirmedBytes)
+	expectsBurst := o.expectsBurst(pause)
 	o.s.mu.Unlock()
+	o.responses = 0
 	o.mu.Unlock()
+	if expectsBurst {
+		peer.AcknowledgeAtOnce(o.s.socket)
+	}
 	o.s.releaseAll(toRelease)
 	if err != nil {
 		// The broker's responses are still read, since they say what is stored. The client's requests are
@@ -161,6 +170,14 @@ func (o *outbox) flush() {
 	} else if ask {
 		o.forgetArrived()
 	}
+}
+
+// expectsBurst reports whether the client may answer a write with several small requests. With Nagle's algorithm, as in
+// kafkajs, all but the first wait for a TCP acknowledgement. Kafka's next response would bring it, but the responses to
+// joined batches come with pauses. mu and the session's mu are held.
+func (o *outbox) expectsBurst(pause int64) bool {
+	const usualInFlight, noticeable = 5, 2 * time.Millisecond
+	return o.responses > 1 && o.responses+o.s.pending.size > usualInFlight && pause > int64(noticeable)
 }
 
 // journalResponses writes to the journal which successes the client is about to get; mu is held.

@@ -22,6 +22,8 @@ const (
 	minOverdue   = 250 * millisecond
 	// unpaced is how many batches may be in flight before the others are spread over the round trip.
 	unpaced = 2
+	// After the response to a joined batch, the next one waits for this part of a round trip.
+	lingersPerTrip = 40
 )
 
 // Ticket names one attempt to write a batch.
@@ -72,10 +74,14 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 	// A broker serves one request of a connection at a time. If the batches left together, all later parts
 	// would wait for a whole round trip. But many clients send no more than five, and then have no later parts.
 	gap := w.roundTrip / MaxInFlight
-	isPaced := w.isCrowded && flying >= unpaced && gap >= millisecond && now < w.lastSentAt+gap
+	notBefore := w.lingersUntil
+	if flying >= unpaced {
+		notBefore = max(notBefore, w.lastSentAt+gap)
+	}
+	isPaced := w.isCrowded && gap >= millisecond && now < notBefore
 	n, isFull := w.joinable(parts)
 	if isPaced && !isFull {
-		return Plan[T]{NotBefore: w.lastSentAt + gap}
+		return Plan[T]{NotBefore: notBefore}
 	}
 	return Plan[T]{Parts: parts[:n], batch: next}
 }

@@ -99,6 +99,10 @@ func (w *Writer[T, R]) noteSuccess(b *batch[R], now int64) {
 		took = min(took, w.roundTrip+w.roundTrip/8+millisecond/10)
 	}
 	w.roundTrip = took
+	// A program with a fixed number of senders now sends as many new parts. If the first left alone, the others would wait.
+	if b.Parts > 1 {
+		w.lingersUntil = now + w.roundTrip/lingersPerTrip
+	}
 }
 
 // settle answers the oldest batches, as far as their outcomes are known.
