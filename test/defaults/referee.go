@@ -24,7 +24,7 @@ type round struct {
 	// shutdown of Oncegate until the producer has recovered. Their waits don't count.
 	down                    harm
 	throughWaits, twinWaits waits
-	// replicaWait is how long even the luckiest twin with acks=all has waited; 0 unless leaders have moved.
+	// replicaWait is the median of the longest waits of the twins with acks=all; 0 unless leaders have moved.
 	// After an election, the followers take about a second until they fetch from the new leader.
 	replicaWait time.Duration
 }

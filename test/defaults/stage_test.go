@@ -256,7 +256,7 @@ func (st *stage) round(t *testing.T, s situation, n int, open []*pair) map[*pair
 		before[side] = side.leaderships()
 	}
 	struck := st.nextPhase()
-	s.strike(t, open)
+	s.strike(t, st.withMeasures(s, open))
 	recovery := st.settle(t)
 	calm := st.settle(t)
 	st.settle(t) // behind these messages, none of the round is on its way
@@ -288,18 +288,28 @@ func (st *stage) round(t *testing.T, s situation, n int, open []*pair) map[*pair
 	return all
 }
 
+// withMeasures adds the pairs with acks=all, if the waits of an open pair are measured by theirs.
+func (st *stage) withMeasures(s situation, open []*pair) []*pair {
+	if !*full || !s.movesLeaders || !slices.ContainsFunc(open, func(p *pair) bool { return p.leaderOnly }) {
+		return open
+	}
+	return slices.DeleteFunc(slices.Clone(st.playing()), func(p *pair) bool { return !p.waitsForReplicas() && !slices.Contains(open, p) })
+}
+
+func (h habits) waitsForReplicas() bool { return !h.noAcks && !h.leaderOnly }
+
 // replicaWait returns round.replicaWait for some phases.
 func (st *stage) replicaWait(first, last int) time.Duration {
 	var all []time.Duration
 	for _, p := range st.playing() {
-		if !p.noAcks && !p.leaderOnly {
+		if p.waitsForReplicas() {
 			all = append(all, p.twin.waited(first, last).longest)
 		}
 	}
 	if all == nil {
 		return 0
 	}
-	return slices.Min(all)
+	return waitsOf(all).median
 }
 
 func (p *pair) report(t *testing.T, n, sent int, r round) {

@@ -9,12 +9,18 @@ import (
 	"github.com/oncegate/oncegate/test/clients/lines"
 )
 
+// defaults sets only how the results come back. Calls of WriteMessages that wait side by side would have no order.
 func defaults(j lines.Job) (lines.Send, error) {
-	writer := &kafka.Writer{Addr: kafka.TCP(strings.Split(j.Bootstrap, ",")...), Topic: j.Topic}
+	writer := &kafka.Writer{Addr: kafka.TCP(strings.Split(j.Bootstrap, ",")...), Topic: j.Topic, Async: true}
+	writer.Completion = func(messages []kafka.Message, err error) {
+		for _, m := range messages {
+			m.WriterData.(func(error))(err)
+		}
+	}
 	return func(key, value string, done func(error)) {
-		go func() {
-			done(writer.WriteMessages(context.Background(), kafka.Message{Key: []byte(key), Value: []byte(value)}))
-		}()
+		if err := writer.WriteMessages(context.Background(), kafka.Message{Key: []byte(key), Value: []byte(value), WriterData: done}); err != nil {
+			done(err)
+		}
 	}, nil
 }
 

@@ -10,14 +10,27 @@ import (
 	"github.com/oncegate/oncegate/test/clients/lines"
 )
 
+// defaults sets only what a SyncProducer sets. Calls of SendMessage that wait side by side would have no order.
 func defaults(j lines.Job) (lines.Send, error) {
-	producer, err := sarama.NewSyncProducer(strings.Split(j.Bootstrap, ","), nil)
+	cfg := sarama.NewConfig()
+	cfg.Producer.Return.Successes = true
+	producer, err := sarama.NewAsyncProducer(strings.Split(j.Bootstrap, ","), cfg)
+	if err != nil {
+		return nil, err
+	}
+	go func() {
+		for {
+			select {
+			case m := <-producer.Successes():
+				m.Metadata.(func(error))(nil)
+			case e := <-producer.Errors():
+				e.Msg.Metadata.(func(error))(e.Err)
+			}
+		}
+	}()
 	return func(key, value string, done func(error)) {
-		go func() {
-			_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: j.Topic, Key: sarama.StringEncoder(key), Value: sarama.StringEncoder(value)})
-			done(err)
-		}()
-	}, err
+		producer.Input() <- &sarama.ProducerMessage{Topic: j.Topic, Key: sarama.StringEncoder(key), Value: sarama.StringEncoder(value), Metadata: done}
+	}, nil
 }
 
 func group(j lines.Job) error {
