@@ -1,7 +1,9 @@
 package nonidempotent_test
 
 import (
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -93,4 +95,55 @@ func TestAttemptsAtOneSlot(t *testing.T) {
 			Expect(t, "log end", r.Direct(t).End(0), 2)
 		})
 	}
+}
+
+// Two programs share a client id. One finishes a batch that is in doubt. The other has an equal record, and has
+// begun its decision before that batch was sent. It must not write into the batch's slot meanwhile: the batch's
+// success would then count for that one record, and the retry of the other would be stored again.
+func TestRetryMeetsChainInFlight(t *testing.T) {
+	t.Parallel()
+	r := NewRig(t)
+	turns := inTurn(r)
+	first, second := r.Dial(t), r.Dial(t)
+	failed := []Answer{{0, InDoubt, -1}}
+	turns <- turnOf{refused: true}
+	Expect(t, "x", second.Produce(ProduceRequest(9, 1, Plain(0, "x", 7))), failed)
+	r.ForgetChains()
+
+	asked, mayAnswer := make(chan struct{}), make(chan struct{})
+	var wasAsked atomic.Bool
+	r.Broker.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
+		if !wasAsked.Swap(true) {
+			close(asked)
+			fake.Hold(r.Broker, mayAnswer)
+		}
+		return nil, nil, false
+	})
+	equal := ProduceRequest(9, 1, Plain(0, "bx", 7))
+	equalID := second.Send(equal)
+	<-asked
+
+	turns <- turnOf{refused: true}
+	Expect(t, "a and b", first.Produce(ProduceRequest(9, 1, Plain(0, "ab", 7))), failed)
+	chain, refill := turnOf{false, make(chan struct{}), make(chan struct{})}, turnOf{false, make(chan struct{}), make(chan struct{})}
+	turns <- chain
+	next := ProduceRequest(9, 1, Plain(0, "n", 7))
+	nextID := first.Send(next)
+	<-chain.held
+	turns <- refill
+	close(mayAnswer)
+	select {
+	case <-refill.held:
+	case <-time.After(200 * time.Millisecond): // the second program waits, as it should
+	}
+	close(chain.may)
+	Eventually(t, "the chain is stored", func() bool { return r.Direct(t).End(0) >= 2 })
+	<-refill.held
+	time.Sleep(50 * time.Millisecond) // for the chain's response
+	close(refill.may)
+
+	Expect(t, "n", AnswersOf(first.Receive(next, nextID))[0].Code, wire.None)
+	Expect(t, "b and x", AnswersOf(second.Receive(equal, equalID))[0].Code, wire.None)
+	Expect(t, "the retry of a", first.Produce(ProduceRequest(9, 1, Plain(0, "a", 7))), []Answer{{0, wire.None, 0}})
+	Expect(t, "log end", r.Direct(t).End(0), 4)
 }

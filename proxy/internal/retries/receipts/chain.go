@@ -73,11 +73,35 @@ func (r *Table) siblingsOf(c *stamp.Copy, before int32) iter.Seq2[*stamp.Copy, L
 	}
 }
 
-// AreInDoubt reports whether some copies are all open and in doubt, and no retry was written into their slots.
-func (r *Table) AreInDoubt(all []*stamp.Copy) bool {
+// MayFinish reports whether a copy is open and in doubt, and no retry has written only some of its records.
+func (r *Table) MayFinish(c *stamp.Copy) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !slices.ContainsFunc(all, func(c *stamp.Copy) bool { return c.Gone() || c.State != stamp.Unknown || c.Partly() })
+	return !mayNotFinish(c)
+}
+
+func mayNotFinish(c *stamp.Copy) bool { return c.Gone() || c.State != stamp.Unknown || c.Partly() }
+
+// BeginFinish reports whether a writer may send some copies again. If so, the batches of their place wait until
+// EndFinish is called for each copy. A retry in one of the slots would make the writer's result mean something else.
+func (r *Table) BeginFinish(at stamp.Place, all []*stamp.Copy) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if slices.ContainsFunc(all, mayNotFinish) {
+		return false
+	}
+	r.finishing[at] += len(all)
+	return true
+}
+
+// EndFinish is called after the writer's result for a copy is recorded.
+func (r *Table) EndFinish(at stamp.Place) {
+	r.change(func(*stamp.Table) {
+		r.finishing[at]--
+		if r.finishing[at] == 0 {
+			delete(r.finishing, at)
+		}
+	})
 }
 
 // Finished records what has become of a copy that a writer has sent again: Stored at an offset, or Taken if the

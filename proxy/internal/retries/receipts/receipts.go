@@ -44,8 +44,9 @@ type Table struct {
 
 	mu            sync.Mutex
 	table         *stamp.Table
-	disconnecting map[string]int // for each Place.Client, the closed connections whose copies are not all open yet
-	changed       chan struct{}  // closed at the next change
+	disconnecting map[string]int      // for each Place.Client, the closed connections whose copies are not all open yet
+	finishing     map[stamp.Place]int // how many copies a writer is sending again; see BeginFinish
+	changed       chan struct{}       // closed at the next change
 	notes         map[*stamp.Copy]*journal.Note
 	locations     map[*stamp.Copy]Location // only for copies that a writer has sent
 
@@ -65,7 +66,7 @@ type Batch struct {
 func New(cfg Config) *Table {
 	r := &Table{
 		cfg: cfg, seed: rand.Uint64(),
-		table: stamp.NewTable(), changed: make(chan struct{}), disconnecting: make(map[string]int),
+		table: stamp.NewTable(), changed: make(chan struct{}), disconnecting: make(map[string]int), finishing: make(map[stamp.Place]int),
 		notes: make(map[*stamp.Copy]*journal.Note), locations: make(map[*stamp.Copy]Location),
 	}
 	if cfg.Journal != nil {
@@ -115,7 +116,7 @@ func (r *Table) MayHaveRetries(at stamp.Place) bool {
 func (r *Table) Submit(q stamp.Question) (v stamp.Verdict, changed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.disconnecting[q.Client] > 0 {
+	if r.disconnecting[q.Client] > 0 || r.finishing[q.Place] > 0 && !q.Gone {
 		return stamp.Verdict{Kind: stamp.Wait}, r.changed
 	}
 	v = r.table.Submit(q)

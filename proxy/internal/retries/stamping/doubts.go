@@ -43,6 +43,14 @@ type chain struct {
 	from  *writer.Set // the connection that has left them
 }
 
+func (c chain) copies() []*stamp.Copy {
+	all := make([]*stamp.Copy, len(c.parts))
+	for n, d := range c.parts {
+		all[n] = d.copy
+	}
+	return all
+}
+
 // doubt is a part that may be stored.
 type doubt struct {
 	copy     *stamp.Copy

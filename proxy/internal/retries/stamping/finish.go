@@ -97,7 +97,7 @@ func (s *Step) takeChain(p *step.Request, i int) (isFinishing bool, err error) {
 	if len(c.parts) == 0 {
 		return false, nil
 	}
-	isFinishing = s.mayFinish(c, isRetry)
+	isFinishing = s.mayFinish(c, isRetry) && s.cfg.Receipts.BeginFinish(at, c.copies())
 	s.conn.Lock()
 	if isFinishing {
 		for _, d := range c.parts {
@@ -114,11 +114,7 @@ func (s *Step) takeChain(p *step.Request, i int) (isFinishing bool, err error) {
 // mayFinish reports whether a chain may be sent ahead of the client's next batch. A client on another machine may have
 // been at another Oncegate meanwhile, unless it is still connected, or retries here.
 func (s *Step) mayFinish(c chain, isRetry func() bool) bool {
-	copies := make([]*stamp.Copy, len(c.parts))
-	for n, d := range c.parts {
-		copies[n] = d.copy
-	}
-	if time.Since(c.since) > s.cfg.Doubts.MaxAge || !s.cfg.Receipts.AreInDoubt(copies) {
+	if time.Since(c.since) > s.cfg.Doubts.MaxAge {
 		return false
 	}
 	return s.client.Host == peer.Loopback || c.from == s.set || isRetry()
@@ -202,6 +198,7 @@ func (s *Step) noteHeld(at stamp.Place) {
 
 // finished records the result for a part of a chain.
 func (s *Step) finished(at stamp.Place, d doubt, since time.Time, part *writer.Part) {
+	defer s.cfg.Receipts.EndFinish(at)
 	if part.Together {
 		s.keepDoubt(at, d, since)
 		return

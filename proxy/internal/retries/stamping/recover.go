@@ -88,7 +88,7 @@ func doubtLeft(left receipts.Left) doubt {
 func keepLeft(cfg *Config, set *writer.Set, at stamp.Place, all []receipts.Unread) {
 	for _, u := range all {
 		left := receipts.LeftOf(u)
-		if left.Position != journal.Alone && cfg.Receipts.AreInDoubt([]*stamp.Copy{left.Copy}) {
+		if left.Position != journal.Alone && cfg.Receipts.MayFinish(left.Copy) {
 			cfg.Doubts.keep(at, doubtLeft(left), left.SentAt, set, 0)
 		}
 	}

@@ -28,6 +28,7 @@ func (s *Step) fill(r *retry, v stamp.Verdict) {
 	if v.Whole { // the next verdict claims the receipts again
 		s.cfg.Receipts.Undo(v.Claims, nil)
 	}
+	s.cfg.Doubts.overtake(v.Copy.Place) // a chain that was left since this batch has come may no longer fit its slots
 	f := &slotWrite{verdict: v}
 	r.fills = append(r.fills, f)
 	some, err := records.ForSlot(s.view.RecordsOf(r.index), v)
