@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -20,12 +21,13 @@ import (
 // message. The name is the key, or for a row "KEY#VERSION".
 type message struct {
 	content
-	name      string
-	version   int // of a row, from 1; 0 for other messages
-	size      int // of the value
-	phase     int
-	partition int32       // of the latest copy
-	waiting   []time.Time // when the producer got those that have no answer yet
+	name       string
+	version    int // of a row, from 1; 0 for other messages
+	size       int // of the value
+	phase      int
+	isEqual    bool        // it is sent several times
+	partitions []int32     // of its copies
+	waiting    []time.Time // when the producer got those that have no answer yet
 }
 
 // value returns text that can't be compressed by the libraries' default codecs. A row's value
@@ -38,6 +40,13 @@ func (m *message) value() string {
 		return fmt.Sprintf("#%d:%s", m.version, text)
 	}
 	return text
+}
+
+// noteReached adds the partitions of the message's copies to a set.
+func (m *message) noteReached(set map[int32]bool) {
+	for _, p := range m.partitions {
+		set[p] = true
+	}
 }
 
 // nameOf returns the name of a record's message.
@@ -147,7 +156,7 @@ func (s *side) next(phase, size int) *message {
 	}
 	m := s.message(name)
 	if m.sent == 0 {
-		m.phase, m.size, m.version = phase, size, version
+		m.phase, m.size, m.version, m.isEqual = phase, size, version, equal
 	}
 	m.waiting = append(m.waiting, time.Now())
 	if !equal {
@@ -192,7 +201,7 @@ func (s *side) stored(r *kgo.Record) {
 		return
 	}
 	m.copies++
-	m.partition = r.Partition
+	m.partitions = append(m.partitions, r.Partition)
 	if m.version == 0 {
 		return
 	}
@@ -205,24 +214,28 @@ func (s *side) stored(r *kgo.Record) {
 
 // recovered reports whether the producer works in a phase, and has all answers of earlier phases.
 // It works if ten or more messages in a row are acknowledged and stored, some in each partition.
-// Then the log has also been read up to these messages.
+// Then the log has also been read up to these messages. kafka-go takes the partitions in turn, so
+// one of them may get only the equal messages.
 func (s *side) recovered(phase, partitions int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	withEqual := make(map[int32]bool)
 	for _, m := range s.byName {
 		if m.phase < phase && m.successes+m.errors < m.sent {
 			return false
 		}
+		if m.phase == phase && m.isEqual {
+			m.noteReached(withEqual)
+		}
 	}
-	run, reached := 0, make(map[int32]bool)
+	run, reached := 0, maps.Clone(withEqual)
 	for _, m := range s.unique {
 		if m.phase != phase || m.successes == 0 || m.copies == 0 {
-			run = 0
-			clear(reached)
+			run, reached = 0, maps.Clone(withEqual)
 			continue
 		}
 		run++
-		reached[m.partition] = true
+		m.noteReached(reached)
 		if run >= 10 && len(reached) == partitions {
 			return true
 		}
