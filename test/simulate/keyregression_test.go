@@ -87,6 +87,8 @@ var keyRegressions = []regression{
 	{"a joined batch's slot holds its records in another order", inMemory.plan(4721)},
 	{"a separate write for acks=0 is stored, and gets NOT_LEADER_OR_FOLLOWER", inMemory.plan(7893)},
 	{"another client fills a slot first, in another order", withFaults(inStore.plan(6492), 1, 5)},
+	{"a joined batch stores values without an id, and its next turn is refused", inMemory.plan(9415)},
+	{"a write for acks=0 is in doubt, and then finds too few replicas", inStore.plan(1896)},
 }
 
 // withFaults returns a plan that has only some of its faults.

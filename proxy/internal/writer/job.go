@@ -29,12 +29,13 @@ type Job struct {
 	leased *producer // the last for which NewSlot has waited
 
 	// The connection's lock guards these.
-	held      []*Part
-	round     *round                  // nil once its write waits for no other job
-	isLate    bool                    // it no longer counts in round.preparing
-	failure   *wire.PartitionResponse // the error for all parts of the writer, which get it when the job ends
-	wantsLink chan *link              // see Ask
-	askedAt   int64                   // when its open question was sent, or 0
+	held       []*Part
+	round      *round                  // nil once its write waits for no other job
+	isLate     bool                    // it no longer counts in round.preparing
+	failure    *wire.PartitionResponse // the error for all parts of the writer, which get it when the job ends
+	wantsLink  chan *link              // see Ask
+	lowersAcks bool                    // see coverDoubt
+	askedAt    int64                   // when its open question was sent, or 0
 }
 
 // round is the jobs that have begun together, at one broker. Their first writes wait for each other, and so share a request.
@@ -161,6 +162,19 @@ func (j *Job) Write(batch []byte, slot core.Stamp) Result {
 	case <-j.ctx.Done():
 		s.change(func() { s.fail(w, lost) })
 		return <-j.result
+	}
+}
+
+// coverDoubt changes the response to a job's write, if its client uses acks=0 and too few replicas are in sync. The filter
+// then writes the records without a check, unless the leader has appended them. If an earlier attempt leaves that in
+// doubt, the batch goes into its slot with acks=1. It is then appended once, but not known to be replicated.
+func (j *Job) coverDoubt(r *response) {
+	switch {
+	case j.lowersAcks && r.Code == wire.None:
+		r.Rest = step.Failure(wire.NotEnoughReplicasAfterAppend)
+		r.Code, r.Offset = r.Rest.ErrorCode, r.Rest.BaseOffset
+	case r.Code == wire.NotEnoughReplicas && j.held[0].isUnheard() && len(j.writer.core.Unsettled()) > 0:
+		j.lowersAcks, r.Code = true, wire.RequestTimedOut // after this error, the core sends the batch again
 	}
 }
 

@@ -108,7 +108,7 @@ func (l *link) admits(w *Writer) bool {
 }
 
 func (out *outgoing) acks() int16 {
-	if out.writer.lowersAcks && out.first.Origin != core.Claimed {
+	if w := out.writer; w.job == nil && w.lowersAcks || w.job != nil && w.job.lowersAcks {
 		return 1
 	}
 	return out.first.Acks

@@ -114,6 +114,10 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 			r.Invalid = append(r.Invalid, e.RelativeOffset)
 		}
 	}
+	if w.job != nil {
+		w.job.coverDoubt(&r)
+		a = r.Rest
+	}
 	lacksReplicas := a.ErrorCode == wire.NotEnoughReplicas || a.ErrorCode == wire.NotEnoughReplicasAfterAppend
 	w.lacksReplicas = lacksReplicas || w.lowersAcks && !w.isBare()
 	cause := produceerr.OfCode(a.ErrorCode).Cause

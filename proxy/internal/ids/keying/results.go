@@ -49,11 +49,7 @@ func (j *job) shares() iter.Seq2[int, share] {
 // batch has one, all its parts get receipts. Otherwise a tombstone would be stored again, and the values after it, too.
 func (j *job) enterSlot() {
 	kb, slot := j.kb, j.kb.Verdict.Claim.Slot
-	isValue := func(l records.Lacking) bool {
-		_, isWritten := slices.BinarySearch(kb.Verdict.Write, l.Record)
-		return isWritten && !l.Tombstone
-	}
-	if kb.Producer.ID >= 0 || j.isUnheard() || !slices.ContainsFunc(kb.WithoutID, isValue) {
+	if kb.Producer.ID >= 0 || j.isUnheard() || !j.writesValueWithoutID() {
 		return
 	}
 	for _, sh := range j.shares() {

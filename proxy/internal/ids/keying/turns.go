@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 )
@@ -218,8 +219,8 @@ func (j *job) writeVerdict() (isOver bool, err error) {
 
 // noteOwnRecords remembers the records that a turn has written into a slot of this job.
 func (j *job) noteOwnRecords() {
-	kb, c := j.kb, j.kb.Verdict.Claim
-	if c != kb.NewClaim && !slices.Contains(j.slots, c.Slot) {
+	kb := j.kb
+	if !j.isOwn(kb.Verdict.Claim) {
 		return
 	}
 	if j.ownRecords == nil {
@@ -230,7 +231,7 @@ func (j *job) noteOwnRecords() {
 	}
 }
 
-// mustHalve reports whether the parts of a client's own producer id need separate verdicts. Then it undoes the verdict.
+// mustHalve reports whether the parts need separate verdicts. Then it undoes the verdict.
 func (j *job) mustHalve() bool {
 	kb, v := j.kb, &j.kb.Verdict
 	switch {
@@ -241,8 +242,24 @@ func (j *job) mustHalve() bool {
 	case v.Claim != nil && v.Claim == kb.NewClaim && v.LeavesStep(kb.BaseSequence): // the stored sequence numbers would no longer match
 		j.store.Refused(kb)
 		return true
+	case !j.isLastTurn() && j.isOwn(v.Claim) && j.writesValueWithoutID(): // if a later turn is refused, it would be written again
+		j.store.Refused(kb)
+		return true
 	}
 	return false
+}
+
+// isOwn reports whether a claim's slot is one that this job has reserved.
+func (j *job) isOwn(c *keys.Claim) bool {
+	return c == j.kb.NewClaim || slices.Contains(j.slots, c.Slot)
+}
+
+// writesValueWithoutID reports whether the verdict writes a record that has no id, and is no tombstone.
+func (j *job) writesValueWithoutID() bool {
+	return slices.ContainsFunc(j.kb.WithoutID, func(l records.Lacking) bool {
+		_, isWritten := slices.BinarySearch(j.kb.Verdict.Write, l.Record)
+		return isWritten && !l.Tombstone
+	})
 }
 
 // wouldOvertakeRecordWithoutID reports whether a verdict would write records ahead of an earlier record that has no id.
