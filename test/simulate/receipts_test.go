@@ -108,8 +108,9 @@ func (a *request) wrote(frame []byte) {
 }
 
 // forwards checks a Produce request that the proxy sends to a broker. It must not contain a batch for
-// which the client got an error, unless the client has retried it. But a batch that was appended before its
-// error is finished with its old stamp, ahead of the client's next one.
+// which the client got an error, unless the client has retried it. But a batch that may have been appended before
+// its error is finished with its old stamp, ahead of the client's next one. The error must say so, or the log must
+// have the batch already.
 func (w *world) forwards(h *wire.RequestHeader, frame []byte) {
 	req := kmsg.NewPtrProduceRequest()
 	req.SetVersion(h.Version)
@@ -129,7 +130,9 @@ func (w *world) forwards(h *wire.RequestHeader, frame []byte) {
 					continue
 				}
 				last, stamp := b.came[len(b.came)-1], [2]int64{header.ProducerID, int64(header.ProducerEpoch)}
-				isFinished := last.codes[p.Partition] == codeNotEnoughAfter && b.stamp == stamp
+				code := last.codes[p.Partition]
+				mayBeAppended := code == codeNotEnoughAfter || code == wire.RequestTimedOut || slices.Contains(w.log.partitions[p.Partition].log, v)
+				isFinished := mayBeAppended && b.stamp == stamp
 				b.stamp = stamp
 				if last.received && last.codes[p.Partition] != 0 && !isFinished {
 					w.violate("failed: %s is sent to a broker after the client got error %d for it", b, last.codes[p.Partition])
