@@ -38,6 +38,7 @@ func TestKeysWithoutAnswers(t *testing.T) {
 		a, b := twoGates(t, shared)
 		c := a.Dial(t)
 		tell(c, "ab", "ab", "X", "bc", "X")
+		c.CaughtUp() // there is no order between partitions
 		c.Send(ProduceRequest(9, 0, Lettered(1, "ad"), Lettered(2, "Y"), Lettered(3, "c")))
 		c.CaughtUp()
 		Expect(t, "with an answer", b.Insist(t, Lettered(0, "a")), Answer{0, 0, 0})
