@@ -34,7 +34,7 @@ func TestBacklogWithoutAcksKeepsItsPlaceAtTheNewLeader(t *testing.T) {
 	older.Burst(Singles(0, -1, "a b")...)
 	s := r.TheSession(t)
 	older.Conn.Close()
-	Eventually(t, "the end is noticed", s.Client().Disconnected.Load)
+	Eventually(t, "the end is noticed", s.Client().MissesRecorded.Load)
 	Eventually(t, "the backlog is on its way to the new leader", held.Load)
 
 	newer, beside, other := r.Dial(t), r.Dial(t), r.Dial(t)
