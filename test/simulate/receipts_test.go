@@ -107,6 +107,9 @@ func (a *request) wrote(frame []byte) {
 	}
 }
 
+// codesInDoubt are the errors that Kafka also gives for a batch that it has appended.
+var codesInDoubt = []int16{codeNotEnoughAfter, wire.RequestTimedOut, wire.NotLeaderOrFollower}
+
 // forwards checks a Produce request that the proxy sends to a broker. It must not contain a batch for
 // which the client got an error, unless the client has retried it. But a batch that may have been appended before
 // its error is finished with its old stamp, ahead of the client's next one. The error must say so, or the log must
@@ -131,7 +134,7 @@ func (w *world) forwards(h *wire.RequestHeader, frame []byte) {
 				}
 				last, stamp := b.came[len(b.came)-1], [2]int64{header.ProducerID, int64(header.ProducerEpoch)}
 				code := last.codes[p.Partition]
-				mayBeAppended := code == codeNotEnoughAfter || code == wire.RequestTimedOut || slices.Contains(w.log.partitions[p.Partition].log, v)
+				mayBeAppended := slices.Contains(codesInDoubt, code) || slices.Contains(w.log.partitions[p.Partition].log, v)
 				isFinished := mayBeAppended && b.stamp == stamp
 				b.stamp = stamp
 				if last.received && last.codes[p.Partition] != 0 && !isFinished {

@@ -252,6 +252,9 @@ func responseFor(a *core.Answer[*Part, wire.PartitionResponse]) wire.PartitionRe
 		r = r.ForRecords(a.Before, a.Of.header.RecordCount)
 	case a.Together:
 		r.BaseOffset = step.UnknownOffset
+		if a.Outcome == core.InDoubt && r.ErrorCode == wire.NotEnoughReplicas { // that code would say that nothing is stored
+			r.ErrorCode = wire.NotEnoughReplicasAfterAppend
+		}
 	}
 	return r
 }

@@ -341,7 +341,7 @@ func TestRefusedCopy(t *testing.T) {
 			cut.NextAnswers(1)
 			got := c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2)))
 			if code == wire.NotEnoughReplicas { // Oncegate hides the others
-				Expect(t, "the copy", got[0].Code, code)
+				Expect(t, "the copy may be stored", got[0].Code, wire.NotEnoughReplicasAfterAppend)
 				got = c.Produce(ProduceRequest(9, 1, Plain(0, "ab", 2)))
 			}
 			Expect(t, "answer", got, []Answer{{0, 0, 1}})
