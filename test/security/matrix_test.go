@@ -278,7 +278,8 @@ func clientCells() []cell {
 		}, "unknown authority", "TLS handshake failed"},
 		{"client", "TLS", "expired", false, func(t *testing.T, w *world) seen {
 			g := front(t, w, withTLS(server(t, w, w.ca, -time.Minute))...)
-			return seen{try(t, g, dialTLS(w.ca)), warning(t, g)}
+			atStart := warning(t, g) // the failed handshake adds another
+			return seen{try(t, g, dialTLS(w.ca)), atStart}
 		}, "expired", "LISTEN_TLS_CERT_FILE has expired"},
 		{"client", "TLS", "replaced", false, func(t *testing.T, w *world) seen {
 			path := server(t, w, secured.NewAuthority(t), time.Hour)
