@@ -3,6 +3,7 @@ package idempotent_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/socket/faults"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy"
@@ -265,14 +267,21 @@ func TestSentWhileTheBrokerIsAway(t *testing.T) {
 			req := ProduceRequest(9, 1, Plain(0, "a", 7))
 			ids := []int32{c.Send(req)}
 			<-held
+			// The batch is sent again to the broker's own address. It must stay in flight until the way is back.
+			var isBack atomic.Bool
+			broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				broker.KeepControl()
+				return Refusal(req, wire.RequestTimedOut), nil, !isBack.Load() && req.(*kmsg.ProduceRequest).Acks != 0
+			})
 			way.Close()
 			r.Logged(t, "the upstream connection broke")
 			ids = append(ids, c.Send(other))
 			Eventually(t, "Oncegate has read it", func() bool {
 				return peer.Unread(r.SessionOf(t, c).Socket) == 0
 			})
-			close(release)
 			listen(way.Addr())
+			isBack.Store(true)
+			close(release)
 			Expect(t, "answer", AnswersOf(c.Receive(req, ids[0])), []Answer{{0, 0, 0}})
 			if name == "acks=0" {
 				Eventually(t, "it is stored", func() bool { return c.End(1) == 1 })
