@@ -249,3 +249,9 @@ func TestDelayedAttemptIsFenced(t *testing.T) {
 		}
 	}
 }
+
+// After a kill, compaction has removed a tombstone, so its retry is written again. The retry of the value after it has no id
+// either. It is stored already, and must follow once more.
+func TestRetriedValueFollowsItsTombstone(t *testing.T) {
+	check(t, drawHidden(161), options{})
+}

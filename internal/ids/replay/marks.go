@@ -79,14 +79,17 @@ func (r *Record) isRetriedTombstone() bool { return r.Deletes && r.State != New 
 // followsOld reports whether record i is a repeat, and an old record is stored after it.
 func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool) {
 	r, at := &f.batch.Records[i], f.stampOf(i)
-	if r.Deletes || !inBatch.isKnown(i) || inBatch.isDeletedLater(i) {
+	index, isInBatch := f.old[r.RecordKey]
+	old := &f.batch.Records[index]
+	if r.Deletes { // its retry is skipped, unless an earlier record of the batch lands after it
+		return AfterTombstone, r.State == Stored && isInBatch && (!old.Deletes || old.State != Stored || r.From < old.From)
+	}
+	if !inBatch.isKnown(i) || inBatch.isDeletedLater(i) {
 		return 0, false
 	}
 	m := &r.Mark
 	isRetry := at.isBefore(m.By) || m.By.isBefore(at) && r.Slot != 0 && r.Slot == m.slot
-	index, isInBatch := f.old[r.RecordKey]
 	_, isEnding := f.ending[r.RecordKey]
-	old := &f.batch.Records[index]
 	switch {
 	case !isInBatch && m.Open == 0 && m.End == 0:
 		return 0, false

@@ -143,6 +143,9 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 		}
 		if isAgain {
 			f.Again = append(f.Again, Again{Index: i, Cause: cause})
+			if r.Deletes { // for the records after it, it is written like any other tombstone
+				r.State = New
+			}
 		} else {
 			m.watchOvertaken(f, i)
 		}
