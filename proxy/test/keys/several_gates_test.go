@@ -169,6 +169,11 @@ func TestOldRecordOutlivesALossOfTheStore(t *testing.T) {
 	one := NewRig(t, Sharing(t, server))
 	write(t, one, "k", "k=2#b", "k")
 	server.Await(t, "oncegate:mark:", "eval", "return table.concat(redis.call('KEYS', '*'))", 0)
+	// The news that the id is stored comes later. After the loss, it would leave nothing to restore.
+	const firstLetters = `local all = ''
+		for _, name in ipairs(redis.call('KEYS', '*')) do all = all .. string.sub(redis.call('MGET', name)[1] or '', 1, 1) end
+		return all`
+	server.Await(t, "S", "eval", firstLetters, 0)
 	server.Do(t, "flushall")
 	Eventually(t, "the id is restored", func() bool { return one.Keys.Stats().StoreLost > 0 })
 	write(t, beside(t, one, Sharing(t, server)), "k=2#b")
