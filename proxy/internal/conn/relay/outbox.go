@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 )
@@ -176,8 +177,8 @@ func (o *outbox) flush() {
 // kafkajs, all but the first wait for a TCP acknowledgement. Kafka's next response would bring it, but the responses to
 // joined batches come with pauses. mu and the session's mu are held.
 func (o *outbox) expectsBurst(pause int64) bool {
-	const usualInFlight, noticeable = 5, 2 * time.Millisecond
-	return o.responses > 1 && o.responses+o.s.pending.size > usualInFlight && pause > int64(noticeable)
+	const noticeable = 2 * time.Millisecond
+	return o.responses > 1 && o.responses+o.s.pending.size > dedup.MaxInFlight && pause > int64(noticeable)
 }
 
 // journalResponses writes to the journal which successes the client is about to get; mu is held.
