@@ -69,7 +69,7 @@ func TestBacklogWithoutAnswers(t *testing.T) {
 	for _, shutdown := range []bool{false, true} {
 		broker := NewBroker(t)
 		r := NewRigBefore(t, broker, broker.ListenAddrs(), ByHeader, func(c *proxy.Config) { c.GiveUp = time.Minute })
-		held, release := holdOne(r)
+		held, release := r.HoldOne(kmsg.Produce)
 		c, ended := r.Dial(t), make(chan error, 1)
 		tell(c, "a")
 		<-held

@@ -137,7 +137,7 @@ func TestRepeatWaitsForTheSlotsWriter(t *testing.T) {
 		r := start(t)
 		owner, repeater := r.login("writer"), r.login("writer")
 		first, repeat := ProduceRequest(9, 1, Lettered(0, "ab")), ProduceRequest(9, 1, Lettered(0, "b"))
-		held, release := holdOne(r.Rig)
+		held, release := r.Rig.HoldOne(kmsg.Produce)
 		firstID := owner.Send(first)
 		<-held
 		var asked atomic.Bool

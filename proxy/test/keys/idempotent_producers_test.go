@@ -10,28 +10,12 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
 )
 
 // withoutMemory starts another proxy before the same broker, as after a kill without STATE_DIR.
 func withoutMemory(r *Rig, t *testing.T) *Rig {
 	t.Helper()
 	return NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader)
-}
-
-// holdOne keeps the next Produce request from the broker until release is called. Other connections
-// go on.
-func holdOne(r *Rig) (held <-chan struct{}, release func()) {
-	arrived, goOn := make(chan struct{}), make(chan struct{})
-	var holds atomic.Bool
-	r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		if !holds.Swap(true) {
-			close(arrived)
-			fake.Hold(r.Broker, goOn)
-		}
-		return nil, nil, false
-	})
-	return arrived, func() { close(goOn) }
 }
 
 // Oncegate loses its keys. Kafka alone would recognise an idempotent producer's retries, so they are
@@ -103,7 +87,7 @@ func TestIdempotentBatchInFlightAtAKill(t *testing.T) {
 			for first, letters := range []string{"a", c.second} {
 				Expect(t, "before", old.Produce(ProduceRequest(9, -1, p.Batch(int32(first), letters)))[0].Code, 0)
 			}
-			held, release := holdOne(r)
+			held, release := r.HoldOne(kmsg.Produce)
 			late := ProduceRequest(9, -1, p.Batch(2, c.late))
 			id := old.Send(late)
 			<-held

@@ -91,7 +91,7 @@ func TestBatchWithoutIDsCountsOnceItIsStored(t *testing.T) {
 func TestRepeatInFlightIsSkipped(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, Ruled(byID))
-	held, release := holdOne(r)
+	held, release := r.HoldOne(kmsg.Produce)
 	first, request := r.Dial(t), requestFor(steptest.Plain("1=a 2=b"))
 	id := first.Send(request)
 	<-held

@@ -1,7 +1,6 @@
 package nonidempotent_test
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -110,15 +109,7 @@ func TestRetryMeetsChainInFlight(t *testing.T) {
 	Expect(t, "x", second.Produce(ProduceRequest(9, 1, Plain(0, "x", 7))), failed)
 	r.ForgetChains()
 
-	asked, mayAnswer := make(chan struct{}), make(chan struct{})
-	var wasAsked atomic.Bool
-	r.Broker.ControlKey(int16(kmsg.Metadata), func(kmsg.Request) (kmsg.Response, error, bool) {
-		if !wasAsked.Swap(true) {
-			close(asked)
-			fake.Hold(r.Broker, mayAnswer)
-		}
-		return nil, nil, false
-	})
+	asked, answer := r.HoldOne(kmsg.Metadata)
 	equal := ProduceRequest(9, 1, Plain(0, "bx", 7))
 	equalID := second.Send(equal)
 	<-asked
@@ -131,7 +122,7 @@ func TestRetryMeetsChainInFlight(t *testing.T) {
 	nextID := first.Send(next)
 	<-chain.held
 	turns <- refill
-	close(mayAnswer)
+	answer()
 	select {
 	case <-refill.held:
 	case <-time.After(200 * time.Millisecond): // the second program waits, as it should

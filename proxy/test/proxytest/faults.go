@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 )
 
@@ -36,6 +37,20 @@ func (r *Rig) HoldProduce(release <-chan struct{}) (held <-chan struct{}) {
 		return nil, nil, false
 	})
 	return arrived
+}
+
+// HoldOne keeps the next request of a kind from the broker until release is called. Other connections go on.
+func (r *Rig) HoldOne(key kmsg.Key) (held <-chan struct{}, release func()) {
+	arrived, goOn := make(chan struct{}), make(chan struct{})
+	var holds atomic.Bool
+	r.Broker.ControlKey(int16(key), func(kmsg.Request) (kmsg.Response, error, bool) {
+		if !holds.Swap(true) {
+			close(arrived)
+			fake.Hold(r.Broker, goOn)
+		}
+		return nil, nil, false
+	})
+	return arrived, func() { close(goOn) }
 }
 
 // BreakUpstreams closes the upstream connections to a broker, as its end would. kfake leaves
