@@ -20,6 +20,10 @@ const (
 	flatForm     recipe = "The flat form"
 	asEvents     recipe = "As CloudEvents"
 	filebeat     recipe = "Filebeat"
+	fluentd      recipe = "Fluentd"
+	flink        recipe = "Flink"
+	spark        recipe = "Spark"
+	faust        recipe = "Faust"
 	watermill    recipe = "Watermill"
 	mirrorMaker  recipe = "MirrorMaker 2"
 	rsyslog      recipe = "rsyslog"
@@ -95,7 +99,10 @@ func report(t *testing.T, label string, alone, gated tally) {
 
 func TestPageHasEveryRule(t *testing.T) {
 	t.Parallel()
-	all := []recipe{outbox, changeEvents, withSchemas, flatForm, asEvents, rsyslog, filebeat, spring, watermill, mirrorMaker, cloudEvents, avro, protobuf}
+	all := []recipe{
+		outbox, changeEvents, withSchemas, flatForm, asEvents, rsyslog, filebeat, fluentd,
+		flink, spark, faust, spring, watermill, mirrorMaker, cloudEvents, avro, protobuf,
+	}
 	for _, r := range all {
 		if line := r.settings(t)[0]; !strings.HasPrefix(line, "IDEMPOTENCY_KEYS=") {
 			t.Errorf("%s begins with %q, which is no rule", r, line)
