@@ -36,7 +36,7 @@ var allowed = map[string]string{
 	"dedup/emulate":                       "",
 	"dedup/keys":                          "compared",
 	"dedup/stamp":                         "",
-	"internal/audit":                      "identity",
+	"internal/audit":                      "identity kafkalog",
 	"internal/audit/export":               "audit fields identity scan",
 	"internal/audit/fields":               "identity match",
 	"internal/audit/referee":              "audit",

@@ -48,23 +48,7 @@ func (b *Batch) Sequenced() bool {
 	return b.Marker == NoMarker && b.BaseSequence >= 0
 }
 
-const (
-	offsetAndLength = 12
-	magicAt         = 16
-)
-
-// cutBatch splits off the first batch of a Fetch response. ok is false if the batch is incomplete,
-// as the last one of a response may be.
-func cutBatch(raw []byte) (batch, rest []byte, ok bool) {
-	if len(raw) <= magicAt {
-		return nil, nil, false
-	}
-	size := int64(offsetAndLength) + int64(int32(binary.BigEndian.Uint32(raw[8:])))
-	if size <= magicAt || size > int64(len(raw)) {
-		return nil, nil, false
-	}
-	return raw[:size], raw[size:], true
-}
+const magicAt = 16
 
 // lastOffset returns the offset of the last record in a batch. In messages of magic
 // 0 and 1, it is the first field.

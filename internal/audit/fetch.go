@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
@@ -86,7 +87,7 @@ func (t *Topic) readRange(ctx context.Context, r Range, yield func(*Batch, error
 		for _, first := range d.aborted {
 			slices.Sort(first)
 		}
-		for raw, rest, ok := cutBatch(c.raw); ok; raw, rest, ok = cutBatch(rest) {
+		for raw, rest, ok := wire.CutBatch(c.raw); ok; raw, rest, ok = wire.CutBatch(rest) {
 			if lastOffset(raw) < r.Start {
 				continue // the broker sends whole batches, so the first may start earlier
 			}
@@ -143,7 +144,7 @@ func (t *Topic) fetchRange(ctx context.Context, r Range, chunks chan<- chunk) {
 
 // nextOffset returns the offset after the last whole batch of a response.
 func nextOffset(p *kmsg.FetchResponseTopicPartition, at int64) int64 {
-	for raw, rest, ok := cutBatch(p.RecordBatches); ok; raw, rest, ok = cutBatch(rest) {
+	for raw, rest, ok := wire.CutBatch(p.RecordBatches); ok; raw, rest, ok = wire.CutBatch(rest) {
 		at = max(at, lastOffset(raw)+1)
 	}
 	return at
@@ -194,17 +195,9 @@ func isRetriable(err error) bool {
 }
 
 func (t *Topic) tryFetch(ctx context.Context, r Range, at int64, committed bool) (*kmsg.FetchResponseTopicPartition, error) {
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition = r.Partition
-	p.FetchOffset = at
-	p.PartitionMaxBytes = fetchBytes
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID = t.Name, t.id
-	topic.Partitions = append(topic.Partitions, p)
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 500, 1, fetchBytes
-	req.SessionEpoch = -1 // no fetch session
-	req.Topics = append(req.Topics, topic)
+	req := kafkalog.FetchRequest(t.Name, r.Partition, at, fetchBytes)
+	req.Topics[0].TopicID = t.id
+	req.MaxWaitMillis, req.MinBytes = 500, 1
 	if committed {
 		req.IsolationLevel = 1
 	}

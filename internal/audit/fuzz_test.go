@@ -28,7 +28,7 @@ func FuzzBatches(f *testing.F) {
 	f.Add(old)
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		d := &decoder{r: Range{Partition: 1, Start: 1, End: 1 << 40}, topic: "t", plain: kgo.DefaultDecompressor(), aborted: map[int64][]int64{7: {1}}, belowLSO: true}
-		for b, rest, ok := cutBatch(raw); ok; b, rest, ok = cutBatch(rest) {
+		for b, rest, ok := wire.CutBatch(raw); ok; b, rest, ok = wire.CutBatch(rest) {
 			// The CRC would keep the fuzzer out.
 			if b = bytes.Clone(b); len(b) > 21 && b[16] == 2 {
 				wire.SealBatch(b)

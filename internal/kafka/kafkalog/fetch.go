@@ -28,7 +28,17 @@ func (r *Reader) Offered(ctx context.Context) (map[kmsg.Key]kmsg.ApiVersionsResp
 	return all, nil
 }
 
-// request returns a Fetch request for size bytes. A broker sends the first batch, however large it is.
+// FetchRequest returns a request for size bytes of one partition, without a version or a fetch session.
+// A broker sends the first batch, however large it is.
+func FetchRequest(topic string, index int32, from int64, size int32) *kmsg.FetchRequest {
+	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	req.MaxBytes, req.SessionEpoch = size, -1
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes = index, from, size
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	return req
+}
+
+// request is FetchRequest, in a version that the broker supports.
 func (r *Reader) request(ctx context.Context, from int64, size int32) (*kmsg.FetchRequest, error) {
 	const best = 10 // Kafka 2.1; from version 11 on, a broker that isn't the leader may answer, too
 	if r.Versions.fetch == 0 {
@@ -41,10 +51,8 @@ func (r *Reader) request(ctx context.Context, from int64, size int32) (*kmsg.Fet
 			r.Versions.fetch = min(max(best, k.MinVersion), k.MaxVersion)
 		}
 	}
-	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	req.Version, req.MaxBytes, req.SessionEpoch = r.Versions.fetch, size, -1
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = r.Index, from, size
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	req := FetchRequest(r.Topic, r.Index, from, size)
+	req.Version = r.Versions.fetch
 	return req, nil
 }
 
@@ -147,20 +155,14 @@ func (r *Reader) withinQuota(ctx context.Context, req *kmsg.FetchRequest) (*kmsg
 
 // headers calls each for every complete batch, and returns the offset after the last one.
 func headers(batches []byte, each func(*wire.BatchHeader, []byte)) (next int64) {
-	const before = 12 // size of the base offset and the length, which the length doesn't include
-	for len(batches) >= before {
-		size := before + int64(int32(binary.BigEndian.Uint32(batches[8:])))
-		if size <= before || size > int64(len(batches)) {
-			break // a broker may cut off the last batch
-		}
-		next = int64(binary.BigEndian.Uint64(batches)) + 1
+	for batch, rest, ok := wire.CutBatch(batches); ok; batch, rest, ok = wire.CutBatch(rest) {
+		next = int64(binary.BigEndian.Uint64(batch)) + 1
 		// Compaction removes records, so the count may be too low.
-		h, problem := wire.PeekBatch(batches[:size])
+		h, problem := wire.PeekBatch(batch)
 		if problem == wire.BatchOK || problem == wire.BatchBadCount && h.LastOffsetDelta >= 0 {
 			next += int64(h.LastOffsetDelta)
-			each(&h, batches[:size])
+			each(&h, batch)
 		}
-		batches = batches[size:]
 	}
 	return next
 }

@@ -23,19 +23,33 @@ const (
 	withFirstLocal = 8  // the version of ListOffsets
 )
 
-// ListOffsetsRequest returns a request for the same offset in several partitions. See Reader.Offset.
-func ListOffsetsRequest(topic string, replica int32, at int64, indexes ...int32) *kmsg.ListOffsetsRequest {
+// NewListOffsets returns a request without partitions. AddToListOffsets adds them.
+func NewListOffsets(replica int32) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.Version, req.ReplicaID = 1, replica // Kafka 0.10.1
+	return req
+}
+
+// AddToListOffsets asks for the same offset in several partitions. Calls for one topic should follow each other.
+func AddToListOffsets(req *kmsg.ListOffsetsRequest, topic string, at int64, indexes ...int32) {
 	if at == firstLocal {
 		req.Version = withFirstLocal
 	}
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic}}
+	if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != topic {
+		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic})
+	}
+	last := &req.Topics[len(req.Topics)-1]
 	for _, index := range indexes {
 		part := kmsg.NewListOffsetsRequestTopicPartition()
 		part.Partition, part.Timestamp = index, at
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, part)
+		last.Partitions = append(last.Partitions, part)
 	}
+}
+
+// ListOffsetsRequest returns a request for the same offset in several partitions. See Reader.Offset.
+func ListOffsetsRequest(topic string, replica int32, at int64, indexes ...int32) *kmsg.ListOffsetsRequest {
+	req := NewListOffsets(replica)
+	AddToListOffsets(req, topic, at, indexes...)
 	return req
 }
 

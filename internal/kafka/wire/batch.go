@@ -153,6 +153,19 @@ func PeekBatch(b []byte) (BatchHeader, BatchProblem) {
 	return h, BatchOK
 }
 
+// CutBatch splits off the first batch of a Fetch response, or the first message of magic 0 or 1. ok is
+// false if it is incomplete, as the last one of a response may be. Both results are parts of raw.
+func CutBatch(raw []byte) (batch, rest []byte, ok bool) {
+	if len(raw) <= batchMagicAt {
+		return nil, nil, false
+	}
+	size := batchLengthEnd + int64(int32(binary.BigEndian.Uint32(raw[8:])))
+	if size <= batchMagicAt || size > int64(len(raw)) {
+		return nil, nil, false
+	}
+	return raw[:size], raw[size:], true
+}
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // SumBatch returns the CRC-32C that the batch should have.

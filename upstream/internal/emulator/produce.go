@@ -156,24 +156,20 @@ func (s *standIn) askEnds(batches []checked) error {
 	if len(batches) < 2 {
 		return nil
 	}
-	var topics []kmsg.ListOffsetsRequestTopic
+	req := kafkalog.NewListOffsets(kafkalog.AsConsumer)
 	asked := make(map[place]*partition)
 	for i := range batches {
 		c := &batches[i]
 		if !s.isStale(c.part) {
 			continue
 		}
-		if n := len(topics); n == 0 || topics[n-1].Topic != c.at.topic {
-			topics = append(topics, kmsg.ListOffsetsRequestTopic{Topic: c.at.topic})
-		}
-		last := &topics[len(topics)-1]
-		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: c.at.index, Timestamp: kafkalog.Newest})
+		kafkalog.AddToListOffsets(req, c.at.topic, kafkalog.Newest, c.at.index)
 		asked[c.at] = c.part
 	}
 	if len(asked) == 0 {
 		return nil
 	}
-	resp, err := s.ask(context.Background(), &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: kafkalog.AsConsumer, Topics: topics})
+	resp, err := s.ask(context.Background(), req)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/sizing"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
@@ -147,13 +148,7 @@ func stretch(window, span time.Duration) float64 {
 // offsets asks a leader for the first message at or after a timestamp, in each of the given
 // partitions.
 func (n *tailReader) offsets(ctx context.Context, leader, topic string, partitions []int32, timestamp int64) (map[int32]kmsg.ListOffsetsResponseTopicPartition, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version, req.Topics = 1, []kmsg.ListOffsetsRequestTopic{{Topic: topic}}
-	for _, index := range partitions {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = index, timestamp
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
-	}
+	req := kafkalog.ListOffsetsRequest(topic, kafkalog.AsConsumer, timestamp, partitions...)
 	resp, err := n.ask(leader)(ctx, req)
 	if err != nil {
 		return nil, err

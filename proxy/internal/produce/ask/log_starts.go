@@ -30,8 +30,7 @@ func (b *Broker) postListOffsets(all []topics.Partition, timestamp int64, post f
 	all = sorting.Sorted(slices.Values(all), func(a, b topics.Partition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.Version = 1 // Kafka 0.10.1
+	req := kafkalog.NewListOffsets(kafkalog.AsConsumer)
 	handles := make(map[string]uint32)
 	for _, at := range slices.Compact(all) {
 		name := b.client.Topics.NameOf(at.Topic)
@@ -40,10 +39,8 @@ func (b *Broker) postListOffsets(all []topics.Partition, timestamp int64, post f
 		}
 		if handles[name] == 0 {
 			handles[name] = at.Topic
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name})
 		}
-		last := &req.Topics[len(req.Topics)-1]
-		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: at.Index, Timestamp: timestamp})
+		kafkalog.AddToListOffsets(req, name, timestamp, at.Index)
 	}
 	if len(req.Topics) == 0 {
 		return func() Offsets { return nil }
