@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/settings"
 )
 
 // service is what these tests look at of a service in a compose file.
@@ -170,7 +171,7 @@ func TestManPageAndCompletion(t *testing.T) {
 	}
 
 	page := strings.ReplaceAll(run("./man.sh", binary), `\-`, "-")
-	for _, name := range slices.Concat(commands, flags, names(config.Table(), "^\\| `(\\w+)`")) {
+	for _, name := range slices.Concat(commands, flags, settings.Names()) {
 		if !regexp.MustCompile(`(?m)^(\.B |\.B oncegate |\\fB)` + name + `(\\fR|$)`).MatchString(page) {
 			t.Errorf("%s is not in the man page", name)
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/test/settings"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -22,7 +23,6 @@ func TestErrorsNameSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table := config.Table()
 	named := 0
 	for _, file := range append(files, below...) {
 		if strings.HasSuffix(file, "_test.go") {
@@ -34,7 +34,7 @@ func TestErrorsNameSettings(t *testing.T) {
 		}
 		for _, name := range regexp.MustCompile(`UPSTREAM_[A-Z_]+`).FindAllString(string(source), -1) {
 			named++
-			if !strings.Contains(table, "`"+name+"`") {
+			if !settings.Has(name) {
 				t.Errorf("%s names %s, which is no setting", file, name)
 			}
 		}

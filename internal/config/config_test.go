@@ -23,7 +23,7 @@ const (
 
 // The table in the documentation is generated from the code.
 func TestDocsAreTheCode(t *testing.T) {
-	docs.Check(t, docFile, begin, end, Table(), *update, "go test ./internal/config -update")
+	docs.Check(t, docFile, begin, end, settingsTable(), *update, "go test ./internal/config -update")
 }
 
 func TestAllFaultsAtOnce(t *testing.T) {

@@ -111,7 +111,8 @@ func TestPropertiesFromAPipe(t *testing.T) {
 	if shown := strings.Join(strings.Fields(c.Values(environ)), " "); err != nil || !strings.Contains(shown, "security.protocol on") {
 		t.Errorf("TLS is not shown as on: %v", err)
 	}
-	if _, err := certs.Pool("CA", string(c.UpstreamTLSCAFile), ""); err != nil {
+	client := certs.NewClient("UPSTREAM_TLS", certs.Files{CAFile: string(c.UpstreamTLSCAFile)}, nil)
+	if _, err := client.Config("kafka"); err != nil {
 		t.Error(err)
 	}
 }

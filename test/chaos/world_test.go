@@ -74,10 +74,7 @@ func build(t *testing.T, c *kafka.Cluster, settings ...string) *world {
 // arrives at the proxy.
 func (w *world) listen(t *testing.T, port int, plan string, broker int32, first moment) *faults.Proxy {
 	t.Helper()
-	p, err := faults.Parse(plan)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := kafka.Plan(t, plan)
 	p.Watch = func(at faults.Passage) {
 		if a := w.ambush.Load(); a != nil {
 			a.passes(at.ClientID, broker, momentOf(first, at.Moment))

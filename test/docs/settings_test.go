@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/test/settings"
 )
 
 var (
@@ -21,10 +22,10 @@ var (
 
 // Every setting that a page names exists.
 func TestSettingsExist(t *testing.T) {
-	var settings, families []string
-	for _, m := range regexp.MustCompile("(?m)^\\| `(\\w+)` ").FindAllStringSubmatch(config.Table(), -1) {
-		family, _, _ := strings.Cut(m[1], "_")
-		settings, families = append(settings, m[1]), append(families, family+"_")
+	var families []string
+	for _, name := range settings.Names() {
+		family, _, _ := strings.Cut(name, "_")
+		families = append(families, family+"_")
 	}
 	named := 0
 	for _, p := range pages(t) {
@@ -37,7 +38,7 @@ func TestSettingsExist(t *testing.T) {
 				continue
 			}
 			named++
-			if !slices.Contains(settings, name[0]) {
+			if !settings.Has(name[0]) {
 				t.Errorf("%s names %s, which is no setting", p.path, name[0])
 			}
 		}
@@ -92,7 +93,7 @@ func TestAnnotationsExist(t *testing.T) {
 			setting, isSetting := strings.CutPrefix(a, "oncegate.io/env.")
 			known := strings.Contains(string(code), `"`+strings.TrimPrefix(a, "oncegate.io/")+`"`)
 			if isSetting {
-				known = setting == "SETTING" || strings.Contains(config.Table(), "`"+setting+"`")
+				known = setting == "SETTING" || settings.Has(setting)
 			}
 			if !known {
 				t.Errorf("%s names %s, which does not exist", p.path, a)

@@ -7,16 +7,6 @@ import (
 	"github.com/oncegate/oncegate/internal/socket/faults"
 )
 
-// Plan parses a fault plan; see faults.Parse. The test fails if the plan is not valid.
-func Plan(tb testing.TB, text string) *faults.Plan {
-	tb.Helper()
-	p, err := faults.Parse(text)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return p
-}
-
 // Break runs a fault proxy before the FAULTY listener of each broker until the test ends. Tests
 // that do this with the same cluster take turns.
 func (c *Cluster) Break(tb testing.TB, plan *faults.Plan) (proxies []*faults.Proxy) {

@@ -63,10 +63,7 @@ func checkOwnLogins(t *testing.T, logins map[string]sasl.Mechanism) {
 // lost. It returns how many copies too many are stored. It fails the test if there are too few.
 func loseAnswers(t *testing.T, k *kafka.Cluster, topic, name string, login sasl.Mechanism, through bool) (tooMany int) {
 	t.Helper()
-	plan, err := faults.Parse("seed=3 limit=30 lose-ack=0.1 reset-ack=0.02 cut-after=0.02 cut-before=0.02")
-	if err != nil {
-		t.Fatal(err)
-	}
+	plan := kafka.Plan(t, "seed=3 limit=30 lose-ack=0.1 reset-ack=0.02 cut-after=0.02 cut-before=0.02")
 	hop, err := faults.Listen("127.0.0.1:0", k.Addrs(secured.SASL)[0], plan)
 	if err != nil {
 		t.Fatal(err)

@@ -22,9 +22,6 @@ type Ack struct {
 	At        time.Time // zero: now
 }
 
-// Record returns the record that the acknowledgement is about.
-func (a Ack) Record() Record { return Record{a.Client, a.Seq} }
-
 // history lines: {"event":"sent",…} and {"event":"ack",…}.
 const (
 	eventSent = "sent"
@@ -169,16 +166,6 @@ func (h *History) Close() error {
 		h.out, h.file = nil, nil
 	}
 	return h.err
-}
-
-// Save writes a copy of the history to a new file.
-func (h *History) Save(path string) error {
-	to, err := CreateHistory(path)
-	if err != nil {
-		return err
-	}
-	err = h.each(func(e event) error { return to.write(e) })
-	return errors.Join(err, to.Close())
 }
 
 // each calls f for each event in order.

@@ -145,13 +145,8 @@ func (f *file) lacks(what string) error {
 	return fmt.Errorf("%s holds no %s in PEM form, and is not DER, JKS or PKCS12", f.path, what)
 }
 
-// Pool reads trusted certificates. Errors name the settings prefix_FILE and prefix_PASSWORD.
-func Pool(prefix, path string, password Password) (*x509.CertPool, error) {
-	return addTrusted(x509.NewCertPool(), forServers, prefix, path, Passwords{CA: password}, properties.InlineCA)
-}
-
-// addTrusted is like Pool, for the certificates of either servers or clients. It adds them to pool,
-// and returns pool. inline is as in open.
+// addTrusted reads the trusted certificates of either servers or clients. It adds them to pool, and returns
+// pool. Errors name the settings prefix_FILE and prefix_PASSWORD. inline is as in open.
 func addTrusted(pool *x509.CertPool, purpose asn1.ObjectIdentifier, prefix, path string, p Passwords, inline []string) (_ *x509.CertPool, err error) {
 	defer func() {
 		if err != nil {
@@ -197,14 +192,10 @@ func addTrusted(pool *x509.CertPool, purpose asn1.ObjectIdentifier, prefix, path
 	return pool, nil
 }
 
-// Pairs reads a certificate with its chain, and its key. Both may be in the same file. A store may
+// loggedPairs reads a certificate with its chain, and its key. Both may be in the same file. A store may
 // have several pairs. As in Java, each handshake then takes one that suits the peer. Those that are
 // valid now come first. Errors name the settings prefix_CERT_FILE, prefix_KEY_FILE and prefix_KEY_PASSWORD.
-func Pairs(prefix, cert, key string, p Passwords) ([]tls.Certificate, error) {
-	return loggedPairs(prefix, cert, key, p, zap.NewNop())
-}
-
-// loggedPairs is like Pairs, but warns of keys that it skips.
+// It warns of keys that it skips.
 func loggedPairs(prefix, cert, key string, p Passwords, log *zap.Logger) (pairs []tls.Certificate, err error) {
 	if cert == "" || key == "" {
 		err = errors.New("one is set without the other")

@@ -1,17 +1,15 @@
 package faults
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 )
 
-// Plan decides which fault strikes each Produce request. With the same text and the
+// Plan decides which fault strikes each Produce request. With the same fields and the
 // same order of requests, the faults are always the same. Several proxies may share a
 // plan.
 type Plan struct {
@@ -35,54 +33,7 @@ type Plan struct {
 	stopped bool
 }
 
-// Parse reads a plan from a text of the form
-//
-//	seed=7 limit=40 delay=20ms lose-ack=0.1 cut-after=0.02
-//
-// Each kind of fault has a probability for each request. The limit applies to all
-// faults together; without it, their number is not limited. The delay is for DelayAck.
-func Parse(text string) (*Plan, error) {
-	p := &Plan{Odds: make(map[Kind]float64)}
-	var sum float64
-	var err error
-	for _, field := range strings.Fields(text) {
-		name, value, _ := strings.Cut(field, "=")
-		kind := slices.Index(kindNames[:], name)
-		switch {
-		case name == "seed":
-			p.Seed, err = strconv.ParseUint(value, 10, 64)
-		case name == "limit":
-			p.Limit, err = strconv.Atoi(value)
-		case name == "delay":
-			p.Delay, err = time.ParseDuration(value)
-		case kind > int(None):
-			p.Odds[Kind(kind)], err = odds(value)
-			sum += p.Odds[Kind(kind)]
-		default:
-			err = fmt.Errorf("unknown name: use seed, limit, delay or one of %v", Kinds())
-		}
-		if err != nil {
-			return nil, fmt.Errorf("fault plan %q: %s: %w", text, field, err)
-		}
-	}
-	if sum > 1 {
-		return nil, fmt.Errorf("fault plan %q: the odds add up to more than 1", text)
-	}
-	if p.Odds[DelayAck] > 0 && p.Delay <= 0 {
-		return nil, fmt.Errorf("fault plan %q: %v without a delay", text, DelayAck)
-	}
-	return p, nil
-}
-
-func odds(value string) (float64, error) {
-	v, err := strconv.ParseFloat(value, 64)
-	if err == nil && !(v >= 0 && v <= 1) {
-		err = errors.New("the odds must be between 0 and 1")
-	}
-	return v, err
-}
-
-// String returns the plan in the form that Parse reads.
+// String returns the plan in the form that Plan in test/kafka reads.
 func (p *Plan) String() string {
 	fields := []string{fmt.Sprintf("seed=%d", p.Seed)}
 	if p.Limit > 0 {

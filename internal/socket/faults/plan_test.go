@@ -2,22 +2,13 @@ package faults
 
 import (
 	"slices"
-	"strings"
 	"testing"
 )
 
-// A plan prints as the text that it was read from, and the same text draws the
-// same faults.
-func TestPlanIsItsText(t *testing.T) {
-	const text = "seed=7 limit=40 delay=20ms cut-before=0.05 lose-ack=0.1 delay-ack=0.2 freeze=0.01"
+// Equal plans draw the same faults.
+func TestPlanDrawsByItsSeed(t *testing.T) {
 	draw := func() (drawn []Kind) {
-		p, err := Parse(text)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if p.String() != text {
-			t.Errorf("%q prints as %q", text, p)
-		}
+		p := &Plan{Seed: 7, Limit: 40, Odds: map[Kind]float64{CutBefore: 0.05, LoseAck: 0.1, DelayAck: 0.2, Freeze: 0.01}}
 		for range 1000 {
 			drawn = append(drawn, p.draw())
 		}
@@ -25,7 +16,7 @@ func TestPlanIsItsText(t *testing.T) {
 	}
 	first := draw()
 	if !slices.Equal(first, draw()) {
-		t.Error("the same text drew other faults")
+		t.Error("an equal plan drew other faults")
 	}
 	counts := make(map[Kind]int)
 	for _, k := range first {
@@ -35,22 +26,7 @@ func TestPlanIsItsText(t *testing.T) {
 		t.Errorf("%d faults, the limit is 40", 1000-counts[None])
 	}
 	if counts[LoseAck] == 0 || counts[DelayAck] <= counts[CutBefore] || counts[Mute] > 0 {
-		t.Errorf("drawn %v of %s", counts, text)
-	}
-}
-
-func TestParseNamesTheFault(t *testing.T) {
-	for text, part := range map[string]string{
-		"seed=x":                     "seed=x",
-		"lost-ack=0.1":               "lose-ack",
-		"lose-ack=1.5":               "between 0 and 1",
-		"lose-ack=0.6 cut-after=0.6": "more than 1",
-		"delay-ack=0.1":              "without a delay",
-		"none=1":                     "unknown name",
-	} {
-		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), part) || !strings.Contains(err.Error(), text) {
-			t.Errorf("%q: %v", text, err)
-		}
+		t.Errorf("drew %v", counts)
 	}
 }
 

@@ -13,12 +13,10 @@ import (
 // firstGenerated is the first id that Kafka gives to brokers that have none in their settings.
 const firstGenerated = 1001
 
-// Home returns the port that a broker gets in a range of count ports, unless another one has it.
+// home returns the port that a broker gets in a range of count ports, unless another one has it.
 //
 // An id below count is its own port. Higher ids count down from the last port, which belongs to
 // 1001, and wrap around within the upper nine tenths of the range.
-func Home(id int32, count int) int { return home(id, count, circle(count)) }
-
 func home(id int32, count, circle int) int {
 	if isLow(id, count) {
 		return int(id)

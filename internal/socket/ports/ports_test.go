@@ -10,6 +10,8 @@ import (
 
 const usual = 98
 
+func homeOf(id int32, count int) int { return home(id, count, circle(count)) }
+
 // pools returns size ids from each first one on.
 func pools(size int32, firsts ...int32) (ids []int32) {
 	for _, first := range firsts {
@@ -26,7 +28,7 @@ func TestHomes(t *testing.T) {
 		0: 0, 97: 97, 98: 21, 100: 19, 101: 18, 200: 97, 201: 96, 301: 85,
 		1000: 9, 1001: 97, 1002: 96, 1003: 95, 10000: 87,
 	} {
-		if got := Home(id, usual); got != want {
+		if got := homeOf(id, usual); got != want {
 			t.Errorf("broker %d has port %d, want %d", id, got, want)
 		}
 	}
@@ -73,8 +75,8 @@ func TestAssign(t *testing.T) {
 		}
 		for _, id := range ids {
 			port, has := ports[id]
-			reported := slices.ContainsFunc(collisions, func(c Collision) bool { return c.ID == id && ports[c.With] == Home(id, count) })
-			if port < 0 || port >= count || reported == (has && port == Home(id, count)) || isLow(id, count) && port != int(id) {
+			reported := slices.ContainsFunc(collisions, func(c Collision) bool { return c.ID == id && ports[c.With] == homeOf(id, count) })
+			if port < 0 || port >= count || reported == (has && port == homeOf(id, count)) || isLow(id, count) && port != int(id) {
 				t.Fatalf("%v in %d ports: broker %d has %d; collisions: %v", ids, count, id, port, collisions)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/test/settings"
 )
 
 func main() {
@@ -162,7 +163,7 @@ func (o *oncegate) check() error {
 		return err
 	}
 	for name := range values {
-		if !strings.Contains(config.Table(), "| `"+name+"` |") {
+		if !settings.Has(name) {
 			return fmt.Errorf("%s is not a setting", name)
 		}
 	}
