@@ -54,6 +54,9 @@ type Claim struct {
 // Records returns the records whose ids were claimed.
 func (c *Claim) Records() []Record { return c.records }
 
+// HasOneOrder reports whether all writes of this table into the claim's slot had the order of Records.
+func (c *Claim) HasOneOrder() bool { return !c.mixed }
+
 // Over reports whether it is known what the claim's slot holds.
 func (c *Claim) Over() bool { return c.over }
 

@@ -47,6 +47,7 @@ func (s *Pipeline) Decide(p *step.Request) error {
 		return err
 	}
 	s.client.Produced++
+	p.Number = s.client.Produced
 	s.ask.NextRequest()
 	p.AddBatches(&s.view)
 	if !s.writers.IsUsed() || s.hasOwnSequences() { // a writer needs no connection to the client's broker, which may be gone
@@ -54,7 +55,7 @@ func (s *Pipeline) Decide(p *step.Request) error {
 			return err
 		}
 	}
-	if err := s.ask.ConfirmLogin(); err != nil {
+	if err := s.confirm(p); err != nil {
 		return err
 	}
 	if s.IsOld() {
@@ -62,9 +63,6 @@ func (s *Pipeline) Decide(p *step.Request) error {
 		return nil
 	}
 	s.watchWritten()
-	if err := s.confirmTopics(p); err != nil {
-		return err
-	}
 	if err := s.takeForWriter(p); err != nil {
 		return err
 	}
@@ -125,6 +123,18 @@ func (s *Pipeline) watchWritten() {
 			s.cfg.Cluster.Watch(name)
 		}
 	}
+}
+
+// confirm confirms the client's login and the request's topics, in one round trip.
+func (s *Pipeline) confirm(p *step.Request) (err error) {
+	awaitLogin := s.ask.ConfirmLogin()
+	if !s.IsOld() {
+		err = s.confirmTopics(p)
+	}
+	if awaitLogin != nil && err == nil {
+		err = awaitLogin()
+	}
+	return err
 }
 
 // confirmTopics makes sure that the topics are still those that Oncegate knew. If the client has logged

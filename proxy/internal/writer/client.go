@@ -37,14 +37,15 @@ const (
 	maxWaitingFar  = 4 << 20
 )
 
-// AwaitRoom waits until the set may take another request.
+// AwaitRoom waits until the set may take another request. It takes any for which another connection of the client waits; see
+// Hold. Otherwise two connections could wait for each other.
 func (s *Set) AwaitRoom() error {
 	if !s.IsUsed() {
 		return nil
 	}
 	return s.await(func() bool {
 		s.sweep()
-		return s.waitingBytes < maxWaitingNear || s.isFar && s.waitingBytes < maxWaitingFar
+		return s.waitingBytes < maxWaitingNear || s.isFar && s.waitingBytes < maxWaitingFar || !s.conn.HasPassed(s.wanted)
 	})
 }
 
@@ -191,7 +192,7 @@ func (s *Set) ClientGone() (busy []*Writer) {
 		if w.added > w.answered {
 			busy = append(busy, w)
 		}
-		if w.failure != nil && s.conn.HasPassed(w.failedAt) {
+		if w.failure != nil && s.conn.HasPassed(w.failure.arrived) {
 			w.failure = nil
 		}
 	}
@@ -227,11 +228,16 @@ func (s *Set) abandon() { s.isAbandoned, s.mustGiveUp = true, true }
 // Hold makes a writer wait for the client's older connection to another broker. All that has arrived there for the
 // partition goes first. Only the goroutine that reads the requests may call it.
 func (s *Set) Hold(w *Writer, older *Set) {
+	if s.client.SASLPassthrough.Load() { // the older connection can't follow the leader, so its batches will fail
+		return
+	}
 	older.conn.Lock()
 	mark := older.conn.Mark()
 	other := older.writers[w.Partition]
 	isClear := older.conn.HasPassed(mark) && (other == nil || other.added == other.answered)
 	waitsForUs := other != nil && slices.Contains(other.holds, s)
+	older.wanted = mark
+	older.conn.Wake()
 	older.conn.Unlock()
 	if isClear || waitsForUs {
 		return

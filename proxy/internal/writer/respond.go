@@ -163,7 +163,7 @@ func (s *Set) fail(w *Writer, a wire.PartitionResponse) {
 
 // collect takes the core's answers.
 func (s *Set) collect(w *Writer) {
-	answers := w.core.Answers()
+	answers, failedIn := w.core.Answers(), 0
 	for i := range answers {
 		a := &answers[i]
 		p := a.Of
@@ -174,6 +174,9 @@ func (s *Set) collect(w *Writer) {
 		if !a.Filtered {
 			p.Outcome, p.Response, p.Resent, p.Together = a.Outcome, responseFor(a), a.Resent, a.Together
 			p.WrittenAt = p.Response.BaseOffset
+		}
+		if a.Together && failedIn == 0 && p.Request != nil {
+			failedIn = p.Request.Number
 		}
 		s.setWaiting(p, false)
 		if p.isUnheard() {
@@ -192,7 +195,7 @@ func (s *Set) collect(w *Writer) {
 		}
 	}
 	if n := len(answers); n > 0 && answers[n-1].Together {
-		s.noteFailure(w, answers[n-1].Response.Rest)
+		s.noteFailure(w, answers[n-1].Response.Rest, failedIn)
 	}
 	clear(answers)
 	if w.busyAt >= 0 && len(w.core.Parts()) == 0 {
@@ -225,15 +228,6 @@ func (s *Set) noteStored(w *Writer, p *Part) {
 	if p.Origin == core.Fresh && p.Response.BaseOffset >= 0 {
 		w.lastOffset = p.Response.BaseOffset
 	}
-}
-
-// noteFailure records that all parts of a writer have failed.
-func (s *Set) noteFailure(w *Writer, a wire.PartitionResponse) {
-	if w.failure == nil {
-		w.failure, w.failedAt = &a, s.conn.Mark()
-	}
-	w.link, w.sentOn = nil, nil // the client decides where its next batch goes
-	w.leader = -1
 }
 
 // responseFor returns a part's share of the response to its batch.

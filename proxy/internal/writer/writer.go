@@ -61,6 +61,8 @@ type Conn interface {
 	// GiveUp ends the client's connection without further responses.
 	GiveUp()
 
+	// Queued returns the i-th oldest request whose response is not written yet, or nil. The lock is held.
+	Queued(i int) *step.Request
 	Mark() step.Mark
 	HasPassed(step.Mark) bool
 	Wake()
@@ -166,9 +168,7 @@ type Writer struct {
 	holds           []*Set // see Hold
 	lag             lag
 
-	// The requests that had arrived at failedAt get the error failure.
-	failure  *wire.PartitionResponse
-	failedAt step.Mark
+	failure *failure // nil once the client knows of it
 
 	stored int    // for the status page: how many parts are stored
 	used   uint32 // and when the last one came
@@ -202,11 +202,12 @@ type Set struct {
 	gathered    []*Writer // those that wait for its end
 
 	waitingBytes int
-	isAwaited    bool  // the goroutine that reads the requests waits for a change
-	isFar        bool  // Kafka is far away
-	storedAt     int64 // when the last part was stored
-	posted       bool  // FlushSoon has to be called
-	mustGiveUp   bool  // GiveUp has to be called
+	wanted       step.Mark // another connection waits for the requests up to here
+	isAwaited    bool      // the goroutine that reads the requests waits for a change
+	isFar        bool      // Kafka is far away
+	storedAt     int64     // when the last part was stored
+	posted       bool      // FlushSoon has to be called
+	mustGiveUp   bool      // GiveUp has to be called
 
 	done       []*Part // their owners are still to be told
 	spareDone  []*Part
@@ -315,25 +316,6 @@ func (p *Part) isUnheard() bool { return p.Request != nil && p.Request.Acks0 }
 // elsewhere. But one with acks=0 expects that all it has sent is stored. A client's own login reaches no other broker.
 func (s *Set) allowRetries(w *Writer) {
 	w.core.Retries = !s.client.SASLPassthrough.Load() && w.Name != "" && (!s.gone || w.unheard > 0)
-}
-
-// failureOf returns the error for the current request's batch, if the request had arrived when the writer failed.
-// Otherwise it returns nil. So a batch does not overtake those that the client will send again.
-func (s *Set) failureOf(w *Writer) *wire.PartitionResponse {
-	if s.closed {
-		return &lost
-	}
-	if w.failure != nil && !s.gone && s.conn.HasPassed(w.failedAt) {
-		w.failure = nil
-	}
-	return w.failure
-}
-
-// Failure returns the error that Add would give to a part at once, or nil.
-func (s *Set) Failure(w *Writer) *wire.PartitionResponse {
-	s.conn.Lock()
-	defer s.conn.Unlock()
-	return s.failureOf(w)
 }
 
 const (

@@ -89,14 +89,33 @@ func TestRetryToANewTopicOfClientsOwnLogin(t *testing.T) {
 	r, _ := PassingRig(t)
 	r.HangUp(t, r.As(t, "alice", "apple"), Plain(0, "ab", 7))
 	root := r.Dial(t).As("root", "cherry")
+	remakeTopic(t, root)
+	Expect(t, "retry", r.Dial(t).As("alice", "apple").Produce(ProduceRequest(9, 1, Plain(0, "ab", 7)))[0].Code, 0)
+	Expect(t, "log end", root.End(0), 2)
+}
+
+// Kafka answers NOT_LEADER_OR_FOLLOWER while it deletes a topic, so the batch is in doubt. The retry comes over the same
+// connection, and the new topic stores it once.
+func TestBatchInDoubtOfADeletedTopic(t *testing.T) {
+	t.Parallel()
+	r, _ := PassingRig(t)
+	alice, root := r.As(t, "alice", "apple"), r.Direct(t).As("root", "cherry")
+	req := ProduceRequest(9, 1, Plain(0, "ab", 7))
+	r.FailNext(nil, wire.NotLeaderOrFollower, false)
+	Expect(t, "first attempt", alice.Produce(req)[0].Code, wire.NotLeaderOrFollower)
+	remakeTopic(t, root)
+	Expect(t, "retry", alice.Produce(req), []Answer{{0, 0, 0}})
+	Expect(t, "log end", root.End(0), 2)
+}
+
+func remakeTopic(t *testing.T, root *Client) {
+	t.Helper()
 	remove := kmsg.NewPtrDeleteTopicsRequest()
 	remove.TopicNames = []string{Topic}
 	Expect(t, "delete", root.Ask(remove).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode, 0)
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: Topic, NumPartitions: Partitions, ReplicationFactor: 1}}
 	Expect(t, "create", root.Ask(create).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, 0)
-	Expect(t, "retry", r.Dial(t).As("alice", "apple").Produce(ProduceRequest(9, 1, Plain(0, "ab", 7)))[0].Code, 0)
-	Expect(t, "log end", root.End(0), 2)
 }
 
 // A client loses its rights while a retry is due. It gets the same error as from the broker, over

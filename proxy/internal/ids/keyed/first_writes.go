@@ -90,12 +90,18 @@ func (k *Keys) NoteWholeSlot(kb *Batch, logged []keys.Record, offset int64) {
 
 // NoteCompactedSlot is NoteSlotRecords for a slot that had size records, of which only some remain. The others must
 // not count as missing: an old value would be stored again, and the newer one that has replaced it would be skipped.
-func (k *Keys) NoteCompactedSlot(kb *Batch, remaining []keys.Record, size int) {
+func (k *Keys) NoteCompactedSlot(kb *Batch, remaining []keys.Record, size int, offset int64) {
 	c := kb.Verdict.Claim
 	k.mu.Lock()
-	if k.firstWrites.ProvesAllStored(c, size) {
+	isAllStored := k.firstWrites.ProvesAllStored(c, size)
+	// With a shared store, a rival may have written the same ids in another order.
+	hasOrder := isAllStored && len(c.Records()) == size && c.HasOneOrder() && !k.store.IsShared()
+	k.mu.Unlock()
+	if isAllStored {
 		remaining = c.Records()
 	}
-	k.mu.Unlock()
-	k.NoteSlotRecords(kb, remaining, unknownOffset)
+	if !hasOrder {
+		offset = unknownOffset
+	}
+	k.NoteSlotRecords(kb, remaining, offset)
 }

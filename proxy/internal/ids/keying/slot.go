@@ -272,7 +272,7 @@ func (j *job) noteSlot(res *resolve.Result) error {
 	case got.Whole:
 		k.NoteWholeSlot(kb, got.Records, res.Offset)
 	default:
-		k.NoteCompactedSlot(kb, got.Records, int(h.LastOffsetDelta)+1)
+		k.NoteCompactedSlot(kb, got.Records, int(h.LastOffsetDelta)+1, res.Offset)
 		if isAnyMissing := k.NoteUnresolved(kb, kb.Raw); isAnyMissing {
 			j.report.noticeRule(kb.Topic, storedAgainUnresolved)
 		}

@@ -165,16 +165,19 @@ func newestIn(versions *kmsg.ApiVersionsResponse, key kmsg.Key) int16 {
 
 // ConfirmLogin makes sure that the client has logged in to the broker, if clients do that
 // themselves. It sends an empty Produce request, which the broker answers only after a login.
-// A client that has not logged in must not hold up the batches of others.
-func (b *Broker) ConfirmLogin() error {
+// A client that has not logged in must not hold up the batches of others. await is nil if there is nothing to wait for.
+func (b *Broker) ConfirmLogin() (await func() error) {
 	if b.loginConfirmed || !b.cfg.Cluster.Guarded() {
 		return nil
 	}
 	nothing := kmsg.NewPtrProduceRequest()
 	nothing.Version, nothing.Acks, nothing.TimeoutMillis = b.view.Header.Version, -1, step.RaisedTimeout
-	_, err := b.conn.RoundTrip(nothing)()
-	b.loginConfirmed = err == nil
-	return err
+	posted := b.conn.RoundTrip(nothing)
+	return func() error {
+		_, err := posted()
+		b.loginConfirmed = err == nil
+		return err
+	}
 }
 
 // ViewLog returns a reader of the log that batch i is for. It uses the client's connection.

@@ -19,6 +19,7 @@ type Request struct {
 	Acks0         bool  // its client wants no response (acks=0)
 	Timed         bool  // the connection's stopwatch measures it
 	Since         int64 // when it came, by Clock.Now
+	Number        int   // among the connection's Produce requests, from 1; 0 for other requests
 
 	// Frame is the client's frame with its length prefix. Sent is what goes upstream: the
 	// same bytes, or a part of the request. Chunk keeps the memory of both as long as the

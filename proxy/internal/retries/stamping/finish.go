@@ -1,6 +1,7 @@
 package stamping
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -17,33 +18,56 @@ import (
 
 // This file finishes the batches in doubt before a client's next ones; see doubts.go.
 
-// finishedChains is what the retries need to know of the chains that a connection has finished.
+// finishedChains is what the retries need to know of the chains that a connection has finished. The connection's lock
+// guards it.
 type finishedChains struct {
 	unsure   []*stamp.Copy // see noteLeftOut
 	found    []*stamp.Copy // see retry.found; they count only for the request that has waited for them
 	throttle int32         // the next retry passes it on
+
+	logStarts map[stamp.Place]int64
 }
 
 // finishDoubts waits for the client's other connections where that matters, and then has the writers finish the chains of
 // p's partitions. A batch gets an error if its chain does.
 func (s *Step) finishDoubts(p *step.Request) error {
 	var finishing []int
-	s.lastChain.unsure = s.cfg.Receipts.StillOpen(s.lastChain.unsure)
-	s.lastChain.found = nil
+	var hasMoved, isRetrying bool // a chain comes from another connection; and p is its retry
+	s.conn.Lock()
+	s.lastChain.unsure, s.lastChain.found = s.cfg.Receipts.StillOpen(s.lastChain.unsure), nil
+	maps.DeleteFunc(s.lastChain.logStarts, func(at stamp.Place, _ int64) bool { return !s.cfg.Receipts.MayHaveRetries(at) })
+	s.conn.Unlock()
 	for i := range p.Batches {
-		if !isForWriter(p, i) {
+		if !isForWriter(p, i) || s.set.Failure(s.taken[i]) != nil { // such a batch fails together with the chain
 			continue
 		}
-		isFinishing, err := s.takeChain(p, i)
+		at := p.Stamps[i].Place
+		isRetry := sync.OnceValue(func() bool { return !p.Acks0 && s.looksLikeRetry(at, i) })
+		c, err := s.awaitChain(at, isRetry)
 		if err != nil {
 			return err
 		}
-		if isFinishing {
-			finishing = append(finishing, i)
+		if len(c.parts) == 0 {
+			continue
+		}
+		mayFinish := s.mayFinish(c, isRetry) && !s.isForOldTopic(c, at, i)
+		isRetrying = isRetrying || mayFinish && c.from != s.set && isRetry()
+		if s.finish(at, s.taken[i], c, mayFinish) {
+			finishing, hasMoved = append(finishing, i), hasMoved || c.from != s.set
 		}
 	}
 	if finishing == nil {
 		return nil
+	}
+	if isRetrying {
+		s.finishRedirected(p)
+	}
+	if hasMoved && s.client.SASLPassthrough.Load() {
+		// Its writers don't wait for a leader. So the questions about its retries can share the chains' round trip.
+		s.AskAhead(p, true)
+		_ = s.ask.Reconfirm(&s.view.Partitions[finishing[0]]) // after an error, the retry asks again
+	} else {
+		defer s.ask.DoubtTopics()
 	}
 	for _, i := range finishing {
 		if err := s.set.AwaitAnswers(s.taken[i]); err != nil {
@@ -53,51 +77,49 @@ func (s *Step) finishDoubts(p *step.Request) error {
 			p.Batches[i].RespondLocally(s.forClient(*failure, s.taken[i].Target))
 		}
 	}
-	s.ask.DoubtTopics()
 	return nil
 }
 
-// takeChain gives the chain for batch i to its writer, and reports whether there was one.
-func (s *Step) takeChain(p *step.Request, i int) (isFinishing bool, err error) {
-	at, w, doubts := p.Stamps[i].Place, s.taken[i], s.cfg.Doubts
-	if s.set.Failure(w) != nil { // the batch fails together with the chain
-		return false, nil
-	}
-	isRetry := sync.OnceValue(func() bool { return !p.Acks0 && s.looksLikeRetry(at, i) })
-	var c chain
-	for isTaken, pause := false, time.Millisecond; !isTaken; pause = writer.NextPause(pause) {
-		if err := s.awaitOpenCopies(at); err != nil {
-			return false, err
-		}
-		if doubts.IsEmpty() {
-			return false, nil
+// awaitChain takes the chain of a place once no other writer has to finish first. The chain may be empty. Otherwise the
+// caller must call finish.
+func (s *Step) awaitChain(at stamp.Place, isRetry func() bool) (chain, error) {
+	for pause := time.Millisecond; ; pause = writer.NextPause(pause) {
+		if err := s.awaitOpenCopies(at); err != nil || s.cfg.Doubts.IsEmpty() {
+			return chain{}, err
 		}
 		if s.mustWaitForHolders(at, isRetry) {
 			if err := s.conn.Wait(nil, time.After(pause)); s.client.Ctx.Err() != nil {
-				return false, err
+				return chain{}, err
 			}
-			continue
+		} else if c, isTaken := s.takeChain(at); isTaken {
+			return c, nil
 		}
-		doubts.change(at, func(e *placeInDoubt) {
-			isTaken = !slices.ContainsFunc(e.holders, func(h *holder) bool { return h.hasChain })
-			if !isTaken {
-				return
-			}
-			c = doubts.remove(e)
-			for _, h := range e.holders {
-				h.overtaken = h.overtaken || h.set != s.set
-			}
-			if len(c.parts) > 0 {
-				h := e.holderOf(s.set)
-				h.until, h.hasChain = math.MaxUint64, true
-				s.noteHeld(at)
-			}
-		})
 	}
-	if len(c.parts) == 0 {
-		return false, nil
-	}
-	isFinishing = s.mayFinish(c, isRetry) && s.cfg.Receipts.BeginFinish(at, c.copies())
+}
+
+// takeChain takes the chain of a place, unless a writer may still add to it.
+func (s *Step) takeChain(at stamp.Place) (c chain, isTaken bool) {
+	s.cfg.Doubts.change(at, func(e *placeInDoubt) {
+		isTaken = !slices.ContainsFunc(e.holders, func(h *holder) bool { return h.hasChain })
+		if !isTaken {
+			return
+		}
+		c = s.cfg.Doubts.remove(e)
+		for _, h := range e.holders {
+			h.overtaken = h.overtaken || h.set != s.set
+		}
+		if len(c.parts) > 0 {
+			h := e.holderOf(s.set)
+			h.until, h.hasChain = math.MaxUint64, true
+			s.noteHeld(at)
+		}
+	})
+	return c, isTaken
+}
+
+// finish gives a chain to a writer, and reports whether it did. Otherwise the chain is dropped.
+func (s *Step) finish(at stamp.Place, w *writer.Writer, c chain, mayFinish bool) bool {
+	isFinishing := mayFinish && s.cfg.Receipts.BeginFinish(at, c.copies())
 	s.conn.Lock()
 	if isFinishing {
 		for _, d := range c.parts {
@@ -106,9 +128,35 @@ func (s *Step) takeChain(p *step.Request, i int) (isFinishing bool, err error) {
 		s.set.Send()
 	}
 	until := w.Backlog().Added
-	doubts.change(at, func(e *placeInDoubt) { e.holderOf(s.set).until = until })
+	s.cfg.Doubts.change(at, func(e *placeInDoubt) { e.holderOf(s.set).until = until })
 	s.deliver()
-	return isFinishing, nil
+	return isFinishing
+}
+
+// redirectedFor is how long after its error a chain is finished together with another one.
+const redirectedFor = time.Second
+
+// finishRedirected is called when the client retries a chain at this broker. It also finishes the other chains whose errors
+// have just named this broker. Some clients send a request for each partition, and each would wait for a round trip of its own.
+func (s *Step) finishRedirected(p *step.Request) {
+	always := func() bool { return true }
+	for _, at := range s.cfg.Doubts.redirectedTo(s.client.Endpoint.Node, s.client.Digest(), time.Now().Add(-redirectedFor)) {
+		if !s.ask.IsConfirmed(at.Topic) || s.cfg.Receipts.PendingChange(at) != nil || s.mustWaitForHolders(at, always) {
+			continue
+		}
+		topic := s.client.Topics.Describe([]byte(s.client.Topics.NameOf(at.Topic)), [16]byte{})
+		to := writer.Target{Partition: topics.Partition{Topic: at.Topic, Index: at.Partition}, Name: topic.Name, TopicID: topic.ID, Version: p.Version}
+		if !s.client.Topics.InUse(at.Topic) {
+			continue
+		}
+		w := s.set.Open(to, s.handlesVersion)
+		if s.set.Failure(w) != nil {
+			continue
+		}
+		if c, _ := s.takeChain(at); len(c.parts) > 0 {
+			s.finish(at, w, c, true)
+		}
+	}
 }
 
 // mayFinish reports whether a chain may be sent ahead of the client's next batch. A client on another machine may have
@@ -118,6 +166,13 @@ func (s *Step) mayFinish(c chain, isRetry func() bool) bool {
 		return false
 	}
 	return s.client.Host == peer.Loopback || c.from == s.set || isRetry()
+}
+
+// isForOldTopic reports whether the topic of batch i was created again since a chain has failed. The new topic would store
+// the chain, and then its retries too.
+func (s *Step) isForOldTopic(c chain, at stamp.Place, i int) bool {
+	part := &s.view.Partitions[i]
+	return !c.showsTopic() && s.ask.Reconfirm(part) == nil && s.client.Topics.Known(part.Topic, part.TopicID) != at.Topic
 }
 
 // looksLikeRetry reports whether a record of batch i is equal to one of an open copy. It changes nothing.
@@ -180,9 +235,9 @@ func (s *Step) holdOpen(w *writer.Writer) {
 }
 
 // keepDoubt adds a part to its chain.
-func (s *Step) keepDoubt(at stamp.Place, d doubt, since time.Time) {
+func (s *Step) keepDoubt(at stamp.Place, d doubt, failed *writer.Part, since time.Time) {
 	until := s.set.BacklogIn(topics.Partition{Topic: at.Topic, Index: at.Partition}).Added
-	s.cfg.Doubts.keep(at, d, since, s.set, until)
+	s.cfg.Doubts.keep(at, d, failureOf(&failed.Response), since, s.set, until)
 	s.cfg.Doubts.mu.Lock()
 	defer s.cfg.Doubts.mu.Unlock()
 	s.noteHeld(at)
@@ -200,7 +255,7 @@ func (s *Step) noteHeld(at stamp.Place) {
 func (s *Step) finished(at stamp.Place, d doubt, since time.Time, part *writer.Part) {
 	defer s.cfg.Receipts.EndFinish(at)
 	if part.Together {
-		s.keepDoubt(at, d, since)
+		s.keepDoubt(at, d, part, since)
 		return
 	}
 	recordFinished(s.cfg.Receipts, d.copy, part)
@@ -211,6 +266,10 @@ func (s *Step) finished(at stamp.Place, d doubt, since time.Time, part *writer.P
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	s.lastChain.found = append(s.lastChain.found, d.copy)
+	if s.lastChain.logStarts == nil {
+		s.lastChain.logStarts = make(map[stamp.Place]int64)
+	}
+	s.lastChain.logStarts[at] = part.Response.LogStartOffset
 	if !hadBatch {
 		s.lastChain.unsure = append(s.lastChain.unsure, d.copy)
 	}

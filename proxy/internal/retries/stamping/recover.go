@@ -89,7 +89,7 @@ func keepLeft(cfg *Config, set *writer.Set, at stamp.Place, all []receipts.Unrea
 	for _, u := range all {
 		left := receipts.LeftOf(u)
 		if left.Position != journal.Alone && cfg.Receipts.MayFinish(left.Copy) {
-			cfg.Doubts.keep(at, doubtLeft(left), left.SentAt, set, 0)
+			cfg.Doubts.keep(at, doubtLeft(left), failure{}, left.SentAt, set, 0)
 		}
 	}
 	cfg.Doubts.release(at, set, 0)

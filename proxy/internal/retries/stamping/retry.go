@@ -29,7 +29,7 @@ type retry struct {
 	found    []*stamp.Copy
 	unsure   []*stamp.Copy // see noteLeftOut
 	throttle int32
-	logStart int64  // from the response to a write into an old slot; −1 if there was none
+	logStart int64  // from the response to a chain, or to a write into an old slot; −1 if there was none
 	rest     []byte // the batch without its retries; nil if no record or every record is a retry
 }
 
@@ -83,7 +83,13 @@ func (s *Step) newRetry(p *step.Request, i int) (*retry, error) {
 		s.replaceOlder(st.Place, nil)
 		return nil, nil // the batch is too large to decode
 	}
-	return &retry{index: i, digests: digests, found: slices.Clone(s.lastChain.found), logStart: step.UnknownOffset}, nil
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	r := &retry{index: i, digests: digests, found: slices.Clone(s.lastChain.found), logStart: step.UnknownOffset}
+	if start, ok := s.lastChain.logStarts[st.Place]; ok {
+		r.logStart = start
+	}
+	return r, nil
 }
 
 // decideRetry looks for the records of a batch that are a retry of open copies. If all are, it answers the batch.
@@ -137,8 +143,10 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 				err = s.search(r, unseen[0])
 				continue
 			}
+			s.conn.Lock()
 			noteLeftOut(b, v.Claims, slices.Concat(r.unsure, s.lastChain.unsure))
 			r.throttle, s.lastChain.throttle = max(r.throttle, s.lastChain.throttle), 0
+			s.conn.Unlock()
 			r.rest, err = s.skipClaimed(p, i, v.Claims, r.digests)
 			if b.Disposition == step.Local {
 				b.Response.LogStartOffset = s.logStartOf(r, st.Place)

@@ -110,7 +110,7 @@ func (s *Step) settleFailed(part *writer.Part) {
 	s.conn.Unlock()
 	s.ReadMissed(missed)
 	if part.Together && part.Outcome == core.InDoubt && open != nil {
-		s.keepDoubt(st.Place, doubtOf(part, open), time.Now())
+		s.keepDoubt(st.Place, doubtOf(part, open), part, time.Now())
 	}
 	if part.Origin != core.Filtered || part.Together { // the filter's own errors are about the client's sequence numbers
 		b.Response = s.forClient(b.Response, part.To)

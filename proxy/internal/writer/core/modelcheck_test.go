@@ -29,6 +29,7 @@ var (
 	ruled      = small{parts: 4, faults: 3, restarts: 1, ruled: 0b11111}
 	mixed      = small{parts: 4, faults: 2, invalid: 2, blames: true, ruled: 0b11011}
 	halving    = small{parts: 4, faults: 1, invalid: 3, ruled: 0b11111}
+	told       = small{parts: 4, faults: 2, kills: 1, losses: 1, ownLogin: true}
 	wide       = small{parts: 7, restarts: 1}
 )
 
@@ -41,6 +42,7 @@ func TestModelCheck(t *testing.T) {
 		"faults": faulty, "restarts": restarting, "lost states": forgetful, "an invalid part": refusing, "a blamed part": blaming,
 		"a kill": killed, "a full window": wide, "no READ": writeOnly, "an invalid part and a lost state": forgets,
 		"a rule": ruled, "parts with and without ids": mixed, "an invalid part under a rule": halving,
+		"a client's own login": told,
 	}
 	for name, s := range worlds {
 		if *full {

@@ -112,7 +112,7 @@ func (w *Writer[T, R]) settle() {
 		case b.progress == stored:
 			w.failing, w.refusedIDs = false, 0
 			w.answerOldest(Stored)
-		case b.progress != failed || w.searching || w.InFlight() > 0:
+		case b.progress != failed || w.searching || w.InFlight() > 0 && !w.failsAtOnce(b):
 			return
 		default:
 			w.decide(b)
@@ -120,10 +120,16 @@ func (w *Writer[T, R]) settle() {
 	}
 }
 
+// failsAtOnce reports whether the oldest batch's error need not wait for the responses to the others. If the writer can't
+// follow a leader that has moved, all are in doubt anyway.
+func (w *Writer[T, R]) failsAtOnce(b *batch[R]) bool {
+	return !w.Retries && b.meaning().Cause == produceerr.NotLeader
+}
+
 // maxRefusedIDs is how many producer ids in a row the brokers may refuse before the client gets an error.
 const maxRefusedIDs = 3
 
-// decide handles the oldest batch, which has failed. Nothing is in flight.
+// decide handles the oldest batch, which has failed. Nothing is in flight, unless it failsAtOnce.
 func (w *Writer[T, R]) decide(b *batch[R]) {
 	m := b.meaning()
 	isRefusal := m.Cause == produceerr.Records || m.Cause == produceerr.Topic

@@ -18,6 +18,7 @@ type small struct {
 	losses     int  // of all producers' states
 	kills      int  // of Oncegate
 	unreadable bool // the user lacks READ
+	ownLogin   bool // the writer can't retry
 	ruled      uint // a bit for each part that is under a rule
 	bug        bug
 }
@@ -95,7 +96,7 @@ type world struct {
 
 func (s small) start() *world {
 	w := &world{small: s, nextID: 1, epoch: -1, states: map[int64][]write{}, notes: make([]note, s.parts), outcomes: make([]Outcome, s.parts)}
-	w.w.Retries, w.filter.slot.ProducerID = true, firstSlotID
+	w.w.Retries, w.filter.slot.ProducerID = !s.ownLogin, firstSlotID
 	return w
 }
 
@@ -387,7 +388,7 @@ func (w *world) kill() {
 	old := w.w.Parts()
 	w.strays, w.requests, w.replies = append(w.strays, w.requests...), nil, nil
 	last := w.w.trusted
-	w.w = writer{Retries: true}
+	w.w = writer{Retries: !w.ownLogin}
 	w.nextID++
 	for _, p := range old {
 		if n := w.notes[p.Of]; n.exists {
