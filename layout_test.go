@@ -6,9 +6,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -263,27 +261,5 @@ func checkPure(t *testing.T, folder string) {
 			}
 			return true
 		})
-	}
-}
-
-// The Makefile finds a call of test/tier only on the first line of a test. Anywhere else, the test
-// would skip itself in every target.
-func TestTiersAreOnTheFirstLine(t *testing.T) {
-	call, test := regexp.MustCompile(`^\s+tier\.[A-Z]`), regexp.MustCompile(`^func Test\w+\(t \*testing\.T\) \{$`)
-	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") {
-			return err
-		}
-		text, err := os.ReadFile(path)
-		lines := strings.Split(string(text), "\n")
-		for i, line := range lines {
-			if call.MatchString(line) && !test.MatchString(lines[i-1]) {
-				t.Errorf("%s:%d: this call must be the first line of a test", path, i+1)
-			}
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }

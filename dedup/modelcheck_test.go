@@ -46,8 +46,8 @@ func rareErrors() *world {
 
 // In every state of the small world nothing is lost, nothing is stored twice or out of order,
 // and no link waits for ever.
-func TestModelCheck(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheck_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	worlds := []*world{smallWorld(3, 3, 1, 1, 0), smallWorld(2, 3, 2, 0, 1), smallWorld(2, 3, 1, 2, 0), replicatedWorld(2, 1, 1)}
 	if *full {
 		worlds = []*world{smallWorld(3, 3, 2, 1, 0), smallWorld(3, 3, 1, 2, 0), smallWorld(3, 3, 1, 1, 1), smallWorld(4, 3, 1, 1, 0), replicatedWorld(3, 2, 1)}
@@ -63,8 +63,8 @@ func TestModelCheck(t *testing.T) {
 }
 
 // The model check finds each planted bug.
-func TestModelCheckFindsPlantedBugs(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	for name, b := range map[string]bug{
 		"nobody asks the broker":       nobodyAsks,
 		"marked on receipt":            markOnReceipt,

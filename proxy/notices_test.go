@@ -99,8 +99,8 @@ func TestRulesThatAreNotAppliedAreNamed(t *testing.T) {
 	}
 }
 
-func TestBatchTooLargeForARuleIsNamed(t *testing.T) {
-	tier.WithoutRace(t)
+func TestBatchTooLargeForARuleIsNamed_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for _, observe := range []bool{false, true} {
 		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.Keys.Rules[0].Observe = observe })

@@ -10,8 +10,8 @@ import (
 )
 
 // Oncegate can log in to a real broker by Kerberos.
-func TestRealKerberos(t *testing.T) {
-	tier.Clusters(t)
+func TestRealKerberos_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	k := secured.StartKDC(t)
 	client := k.Keytab(user)
 	k.AddUser("bob", secret)

@@ -21,8 +21,8 @@ import (
 
 // Every mechanism works with a real broker. With a wrong secret, the error says who refused
 // what.
-func TestRealKafkaAuthenticates(t *testing.T) {
-	tier.Clusters(t)
+func TestRealKafkaAuthenticates_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	const sessions = 3 * time.Second
 	ca := secured.NewAuthority(t)
 	k := secured.Start(t, ca, secured.Options{Brokers: 1, Sessions: sessions})
@@ -144,8 +144,8 @@ func TestRealKafkaAuthenticates(t *testing.T) {
 }
 
 // A real broker answers the questions that only a broker can answer.
-func TestRealKafkaAnswers(t *testing.T) {
-	tier.Clusters(t)
+func TestRealKafkaAnswers_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	k := kafka.Start(t, kafka.Options{Version: kafka.V40, Brokers: 2, Controllers: 1})
 	const topic = "orders"
 	k.CreateTopic(t, topic, 1, nil)

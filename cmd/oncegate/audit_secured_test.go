@@ -115,8 +115,8 @@ func TestAuditThroughOncegate(t *testing.T) {
 }
 
 // The mechanisms that the embedded cluster lacks.
-func TestAuditLogsInToRealKafka(t *testing.T) {
-	tier.Clusters(t)
+func TestAuditLogsInToRealKafka_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	ca, kdc := secured.NewAuthority(t), secured.StartKDC(t)
 	keytab := kdc.Keytab(secured.User)
 	k := secured.Start(t, ca, secured.Options{Brokers: 1, KDC: kdc})

@@ -245,8 +245,8 @@ func TestCheckNamesAKernelThatDoesNotTell(t *testing.T) {
 }
 
 // Real Kafka tells its version, its rights and who it refuses.
-func TestCheckRealKafka(t *testing.T) {
-	tier.Clusters(t)
+func TestCheckRealKafka_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	const sasl, user, password = "SASL", "oncegate", "tr0ub4dor&3"
 	k := kafka.Start(t, kafka.Options{
 		Version: kafka.V44, Brokers: 2, Listeners: map[string]string{sasl: "SASL_PLAINTEXT"},

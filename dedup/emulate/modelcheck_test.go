@@ -37,8 +37,8 @@ func (s small) check(limit int) model.Result {
 // Each batch is stored once, in order, and what is answered as stored is in the log. The check
 // assumes that no batch lands after the log was read, and that no answer gets lost while a topic is
 // created again.
-func TestModelCheck(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheck_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	worlds := []small{
 		{name: "one producer", batches: []int{3}, faults: 2, deaf: 1},
 		{name: "two producers", batches: []int{2, 1}, faults: 2},
@@ -69,8 +69,8 @@ func TestModelCheck(t *testing.T) {
 }
 
 // The model check finds each planted bug, and the one case that can't be ruled out.
-func TestModelCheckFindsPlantedBugs(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	for name, b := range map[string]bug{
 		"a batch lands after the log was read":          landsLate,
 		"a lost answer is taken for a refusal":          lostIsRefused,
@@ -100,8 +100,8 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 }
 
 // The rules hold whichever error follows an append. They no longer hold if one is taken for a refusal.
-func TestModelCheckOfErrors(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckOfErrors_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	s := small{batches: []int{3}, faults: 2, allErrors: true}
 	r := s.check(100_000)

@@ -98,8 +98,8 @@ func (w *world) giveUp(c *client) {
 }
 
 // A client gets a success only for its own content, and a true repeat is never refused.
-func TestModelCheckOfConflicts(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckOfConflicts_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	worlds := []small{
 		{name: "two contents", clients: []string{"a", "f", "a"}, deaths: 1, refusals: 1, leaders: 1},

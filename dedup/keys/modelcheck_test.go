@@ -52,8 +52,8 @@ func (s small) check(limit int) model.Result {
 
 // Each key is stored once, whoever sends it and whatever breaks. What a client was told is
 // stored. And no client is stuck.
-func TestModelCheck(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheck_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	worlds := []small{
 		{name: "one record, three clients", clients: []string{"a", "a", "a"}, deaths: 1, refusals: 1, leaders: 1},
 		{name: "two records, sent in parts", clients: []string{"ab", "b"}, deaths: 1, refusals: 1, leaders: 1},
@@ -108,8 +108,8 @@ func TestModelCheck(t *testing.T) {
 }
 
 // The model check finds each planted bug.
-func TestModelCheckFindsPlantedBugs(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	for name, s := range map[string]small{
 		"a success for a part is believed":                            {clients: []string{"ab", "b"}, deaths: 1, bug: notRead},
 		"out of order is taken for stored":                            {clients: []string{"ab", "b"}, deaths: 1, leaders: 1, bug: takenIsStored},
@@ -144,8 +144,8 @@ func TestModelCheckFindsPlantedBugs(t *testing.T) {
 }
 
 // The rules hold whichever error follows an append. They no longer hold if one is taken for a refusal.
-func TestModelCheckOfErrors(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckOfErrors_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	s := small{clients: []string{"a", "a"}, refusals: 1, failures: 2}
 	r := s.check(100_000)

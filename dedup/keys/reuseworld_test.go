@@ -291,8 +291,8 @@ func (c reuseCase) check(mayRepeat string) model.Result {
 // without a key once a record was left out, and while two processes write. A kill also loses the keys
 // that others have stored. The retry of such a repeat may need a producer id of Oncegate's, so it can
 // be stored once more after each kill.
-func TestModelCheckOfLoans(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckOfLoans_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		reuseCase
@@ -325,8 +325,8 @@ func TestModelCheckOfLoans(t *testing.T) {
 	}
 }
 
-func TestModelCheckOfLoansFindsPlantedBugs(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckOfLoansFindsPlantedBugs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		reuseCase

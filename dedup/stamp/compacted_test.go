@@ -94,8 +94,8 @@ func compacted(policy Policy, blind bool, foreign string, programs ...string) sm
 
 // On a compacted topic, a success makes its value the last one of its key. A record is stored twice
 // only if that needs it.
-func TestModelCheckCompacted(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckCompacted_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	restart := compacted(Compacts, false, "k:2", "k:1")
 	restart.boots = 1
@@ -118,8 +118,8 @@ func TestModelCheckCompacted(t *testing.T) {
 	}
 }
 
-func TestModelCheckFindsReplacedValues(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckFindsReplacedValues_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for _, b := range []bug{policyIgnored, blindTrusts} {
 		s := compacted(Compacts, b == blindTrusts, "k:2", "k:1")

@@ -40,8 +40,8 @@ func (s small) check(limit int) model.Result {
 // For any content there are never more successes than copies in the log. There are never more
 // copies than messages either, except for messages whose success had reached the client before
 // it sent them again.
-func TestModelCheck(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheck_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	worlds := []small{
 		{name: "equal messages", programs: []string{"a", "a", "a"}, faults: 1, ends: 1},
 		{name: "two records, grouped anew", programs: []string{"a b", "a"}, faults: 1, ends: 1, backs: 1},
@@ -75,8 +75,8 @@ func TestModelCheck(t *testing.T) {
 
 // The same holds whichever error follows an append, and with a broker that answers duplicates with an
 // error. It no longer holds if one of these answers is misread.
-func TestModelCheckOfErrors(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckOfErrors_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	late := small{programs: []string{"a b"}, faults: 2, dialect: dialect{allErrors: true}}
 	duplicates := small{programs: []string{"a b"}, faults: 2, ends: 1, dialect: dialect{duplicates: true}}
@@ -104,8 +104,8 @@ func TestModelCheckOfErrors(t *testing.T) {
 // Random walks through worlds that are too large to visit every state. For any content there
 // are never more successes than copies in the log, even if questions take long to be answered
 // and copies are forgotten at any time.
-func TestLongStories(t *testing.T) {
-	tier.Exhaustive(t)
+func TestLongStories_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	limit := 10_000
 	if *full {
 		limit = 1_000_000
@@ -128,8 +128,8 @@ func TestLongStories(t *testing.T) {
 }
 
 // The model check finds each planted bug within a few steps.
-func TestModelCheckFindsPlantedBugs(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	for name, b := range map[string]bug{
 		"an answer that was delivered is taken for unread":    resetIsUnread,
 		"a claim comes back though its success was delivered": claimsComeBack,

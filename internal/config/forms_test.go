@@ -70,8 +70,8 @@ func isPassword(s *setting) bool {
 }
 
 // Each form of each setting gives the same configuration, warnings and faults as the clean form.
-func TestEverySettingInEveryForm(t *testing.T) {
-	tier.Exhaustive(t)
+func TestEverySettingInEveryForm_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	home := t.TempDir()
 	t.Setenv("HOME", home)
 	if err := os.WriteFile(filepath.Join(home, "f"), nil, 0o600); err != nil {

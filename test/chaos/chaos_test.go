@@ -13,16 +13,16 @@ import (
 
 // Faults strike at chosen moments of a request's way. In no cell is a record lost, stored
 // twice, reordered or acknowledged with a wrong offset.
-func TestMatrix(t *testing.T) {
-	tier.Faults(t)
+func TestMatrix_Alone(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	w, b := begin(t, "chaos")
 	w.runMatrix(t, b, matrix())
 }
 
 // Kafka gets no producer ids here, so it can't recognise a retry. Oncegate has to do it alone. The
 // cells are those in which an answer from Kafka gets lost.
-func TestWithoutIdempotence(t *testing.T) {
-	tier.Long(t)
+func TestWithoutIdempotence_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	w, b := begin(t, "emulate", noIdempotence, "UPSTREAM_GIVE_UP=3s") // long enough to search a log twice
 	b.about = "Kafka gets no producer ids here, so Oncegate checks the sequences itself. Clients of Oncegate wait longer for an answer than the controls."
 	w.runMatrix(t, b, slices.DeleteFunc(matrix(), func(c cell) bool {
@@ -51,8 +51,8 @@ func (w *world) runMatrix(t *testing.T, b *book, cells []cell) {
 
 // Faults that don't fit into the matrix: leaders move, partitions are reassigned, brokers
 // restart, disks are full, and a random mix of all faults.
-func TestScenarios(t *testing.T) {
-	tier.Long(t)
+func TestScenarios_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	w, b := begin(t, "chaos-scenarios")
 	for _, s := range scenarios() {
 		if !*full && !s.quick && *only == "" || !regexp.MustCompile(*only).MatchString(s.name) {

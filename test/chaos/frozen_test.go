@@ -24,8 +24,8 @@ const frozenNotes = "Written by `make emulate`, with one broker of Apache Kafka 
 
 // Measures how often a broker without idempotence stores a batch after Oncegate has looked for it.
 // Oncegate doesn't promise that this never happens.
-func TestFrozenBroker(t *testing.T) {
-	tier.Long(t)
+func TestFrozenBroker_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	kafka.RequireTools(t, missing())
 	const producers, frozenFor = 8, emulate.Settle * time.Millisecond * 3 / 2
 	freezes := 4

@@ -54,8 +54,8 @@ const (
 // A broker hangs, in each of its roles, or is missing. Producers behind Oncegate must not
 // be worse off than producers that use Kafka directly at the same time: no more records
 // fail or are stored twice, and neither running nor new producers wait much longer.
-func TestTroubles(t *testing.T) {
-	tier.Long(t)
+func TestTroubles_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	if *minutes > 0 || *recheck != "" {
 		t.Skip("not with -minutes or -recheck")
 	}

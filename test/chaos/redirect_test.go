@@ -35,8 +35,8 @@ const (
 
 // An application without idempotence knows only Kafka's own addresses, and answers get lost. With
 // the rules, each message is stored once. Without them, there are duplicates.
-func TestRedirect(t *testing.T) {
-	tier.Faults(t)
+func TestRedirect_Alone(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	kafka.RequireTools(t, missing())
 	options := secured.Faulty(kafka.V44, 2)
 	options.Advertised = []string{firstBroker, secondBroker}

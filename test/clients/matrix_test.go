@@ -49,8 +49,8 @@ const atOnce = 4
 // lost on both hops, Oncegate is killed, or a broker is killed. Each record must be stored
 // once, at the offset that the library got. And the library's consumer must read the same
 // records through Oncegate.
-func TestMatrix(t *testing.T) {
-	tier.Faults(t)
+func TestMatrix_Alone(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	kafka.Require(t)
 	libraries, versions, codecs := chosen()
 	book := openBook(t)

@@ -12,8 +12,8 @@ import (
 // After a restart, a broker remembers only the newest batch of each producer. It refuses the
 // retry of an older one as out of order, and clients then store its records again, or stop
 // for good. Oncegate finds the batch in the log and acknowledges the retry.
-func TestRetryAfterTheBrokerStartedAgain(t *testing.T) {
-	tier.Clusters(t)
+func TestRetryAfterTheBrokerStartedAgain_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")

@@ -64,8 +64,8 @@ func restore(t *testing.T, c *kafka.Cluster, args ...string) string {
 }
 
 // The steps of docs/keys.md: a wrong rule leaves out 180 of 200 messages, is repaired, and they are put back.
-func TestTheWayBack(t *testing.T) {
-	tier.Clusters(t)
+func TestTheWayBack_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := newest.Get(t)
 	topic, rules := newTopic(t, c), filepath.Join(t.TempDir(), "rules")
@@ -135,8 +135,8 @@ func TestTheWayBack(t *testing.T) {
 }
 
 // The start names a topic that can't take dead letters. Repeats get no success until it is repaired.
-func TestUnfitDeadLetterTopics(t *testing.T) {
-	tier.Clusters(t)
+func TestUnfitDeadLetterTopics_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := newest.Get(t)
 	for name, unfit := range map[string]struct {
@@ -178,8 +178,8 @@ func TestUnfitDeadLetterTopics(t *testing.T) {
 // Producers race with the same ids and other content. Oncegate is killed again and again, and so is the leader
 // of the dead-letter topic. Each acknowledged message is in one of the two topics. In the control, the rule has
 // no dead-letter topic.
-func TestDeadLettersOutliveKills(t *testing.T) {
-	tier.Long(t)
+func TestDeadLettersOutliveKills_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	c := mortal.Get(t)
 	for _, name := range []string{"control", "memory", "state", "shared"} {
 		t.Run(name, func(t *testing.T) {

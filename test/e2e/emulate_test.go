@@ -7,14 +7,14 @@ import (
 	"github.com/oncegate/oncegate/test/tier"
 )
 
-func TestKafkaWithoutIdempotenceWithFranzGo(t *testing.T) {
-	tier.Faults(t)
+func TestKafkaWithoutIdempotenceWithFranzGo_Alone(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	withoutIdempotence(t, []string{"franz-go"})
 }
 
-func TestKafkaWithoutIdempotence(t *testing.T) {
-	tier.Long(t)
+func TestKafkaWithoutIdempotence_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	withoutIdempotence(t, clients)
 }
 

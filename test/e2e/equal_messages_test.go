@@ -25,8 +25,8 @@ var clickTime = flag.Duration("clicks", 2*time.Second, "how long TestEqualMessag
 // start again. Their client ids are the library's default. There are no faults, except that
 // the processes of one library (in long runs, of all) are killed and started again. Every
 // acknowledged click must be stored, directly with Kafka and through Oncegate.
-func TestEqualMessages(t *testing.T) {
-	tier.Clusters(t)
+func TestEqualMessages_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	cluster := newest.Get(t)
 	gate := startOncegate(t, cluster.Bootstrap(), "127.0.0.1")
@@ -100,8 +100,8 @@ func sendOnce(ctx context.Context, t *testing.T, l foreign.Library, j foreign.Jo
 
 // A program sends five payments, each with the time of its event. It runs three times, and means
 // every payment. So all fifteen must be stored.
-func TestEqualRuns(t *testing.T) {
-	tier.Clusters(t)
+func TestEqualRuns_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	cluster := newest.Get(t)
 	gate := startOncegate(t, cluster.Bootstrap(), "127.0.0.1")
@@ -123,8 +123,8 @@ func TestEqualRuns(t *testing.T) {
 
 // Each heartbeat has a process of its own. The first one is killed before it has its answer. Its
 // stored copy pays for the next heartbeat, but for no further one.
-func TestEqualHeartbeats(t *testing.T) {
-	tier.Clusters(t)
+func TestEqualHeartbeats_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	cluster := newest.Get(t)
 	for _, l := range shortLived() {

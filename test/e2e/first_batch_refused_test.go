@@ -13,8 +13,8 @@ import (
 // A compacted topic takes no records without a key. So Kafka refuses a Java producer's first message
 // for good, while the next ones are already on their way. All of them must be stored, as without
 // Oncegate.
-func TestFirstMessageIsRefused(t *testing.T) {
-	tier.Clusters(t)
+func TestFirstMessageIsRefused_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")

@@ -75,8 +75,8 @@ func produceFranzTransactions(ctx context.Context, w workload) error {
 
 var errAborted = errors.New("aborted")
 
-func TestFranzTransactions(t *testing.T) {
-	tier.Faults(t)
+func TestFranzTransactions_Alone(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	const records = 1200
 	s := scenario{
@@ -89,8 +89,8 @@ func TestFranzTransactions(t *testing.T) {
 
 // In transactions of version 1, the producer's epoch stays the same, and a separate request
 // adds partitions.
-func TestTransactionsV1(t *testing.T) {
-	tier.Clusters(t)
+func TestTransactionsV1_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	const records = 600
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})

@@ -284,8 +284,8 @@ func transactional(req *kmsg.ProduceRequest, id string) *kmsg.ProduceRequest {
 // An unclean election loses a batch that was stored and acknowledged. Its retry is not a
 // duplicate any more: Oncegate forwards it, and the new leader stores it again. The test
 // first checks that Kafka has lost the batch.
-func TestUncleanElection(t *testing.T) {
-	tier.Clusters(t)
+func TestUncleanElection_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 2, Controllers: 1, Config: map[string]string{"min.insync.replicas": "1"}})
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")

@@ -44,8 +44,8 @@ func (tr *trap) pass(step string) {
 // back. Some of the messages come again, to another partition, through another Oncegate or after
 // the restart. Then the held bytes arrive, and a frozen Oncegate goes on. Each message is stored
 // once.
-func TestKeysAtEachStep(t *testing.T) {
-	tier.Faults(t)
+func TestKeysAtEachStep_Alone(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	cluster, store := newest.Get(t), redis.Start(t)
 	var set atomic.Pointer[trap]
 	cluster.Break(t, &faults.Plan{Watch: func(p faults.Passage) {

@@ -20,8 +20,8 @@ import (
 // With keys, each message is stored exactly once, though all have the same value. Without, many are
 // stored several times. With a shared store, it does not matter through which Oncegate a message
 // comes.
-func TestKeysOutliveKills(t *testing.T) {
-	tier.Long(t)
+func TestKeysOutliveKills_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	cluster := mortal.Get(t)
 	const rule = "IDEMPOTENCY_KEYS=* header:id enforce"
 	// troubleKafka moves a leader in some rounds, and kills a broker in a few.

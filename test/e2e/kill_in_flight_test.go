@@ -168,8 +168,8 @@ func check(t *testing.T, log []string, programs []*program) (stored, missing int
 
 // The broker hangs. Then it and Oncegate are killed, and the clients never come back. The next
 // Oncegate stores what they had sent. Without STATE_DIR nobody does.
-func TestKilledWithFramesInFlight(t *testing.T) {
-	tier.Faults(t)
+func TestKilledWithFramesInFlight_Alone(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})
 	for _, name := range []string{"control", "oncegate"} {
@@ -209,8 +209,8 @@ func TestKilledWithFramesInFlight(t *testing.T) {
 
 // Oncegate is killed at any moment, again and again, also before it has sent everything that the
 // previous one had left. The clients never come back. Nothing is lost, and nothing is stored twice.
-func TestKilledAtEveryMoment(t *testing.T) {
-	tier.Long(t)
+func TestKilledAtEveryMoment_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})
 	c.Break(t, kafka.Plan(t, "seed=1 delay=30ms delay-ack=0.3"))

@@ -22,8 +22,8 @@ const (
 // A client is killed after its message was stored, and while the answer is on its way. It
 // starts again and sends the message again, since it got no answer. Some messages are equal
 // to others. Through Oncegate each is stored once; directly with Kafka, twice.
-func TestKilledClientsSendAgain(t *testing.T) {
-	tier.Faults(t)
+func TestKilledClientsSendAgain_Alone(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	cluster := newest.Get(t)
 	l := foreign.FranzGo

@@ -13,8 +13,8 @@ const slowAcks = "seed=1 delay=40ms delay-ack=1"
 
 // Leaders move while acknowledgements get lost. The clients of the control run, which use
 // Kafka directly, suffer both too.
-func TestLeadersMoveWhileProducing(t *testing.T) {
-	tier.Faults(t)
+func TestLeadersMoveWhileProducing_Alone(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	s := scenario{
 		cluster: newest.Get(t), clients: clients, records: 2000, pace: 40 * time.Millisecond,
@@ -32,8 +32,8 @@ func TestLeadersMoveWhileProducing(t *testing.T) {
 }
 
 // A broker is killed, and starts again after the others have taken over.
-func TestBrokerKilledWhileProducing(t *testing.T) {
-	tier.Long(t)
+func TestBrokerKilledWhileProducing_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	s := scenario{
 		cluster: mortal.Get(t), clients: clients, records: 2000, pace: 40 * time.Millisecond,
 		near: slowAcks, far: slowAcks, leadersMove: true,
@@ -52,8 +52,8 @@ func TestBrokerKilledWhileProducing(t *testing.T) {
 
 // Oncegate is killed or shut down normally, and started again, three times. In the control
 // run, all connections break as often.
-func TestOncegateEndsWhileProducing(t *testing.T) {
-	tier.Long(t)
+func TestOncegateEndsWhileProducing_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	s := scenario{
 		cluster: newest.Get(t), clients: clients, records: 2000, pace: 40 * time.Millisecond,
 		near: slowAcks, far: slowAcks,

@@ -61,8 +61,8 @@ const ownRace = 3 // at most one producer in three may be harmed
 // Idempotent producers write while leaders move all the time and a broker restarts. Brokers
 // often refuse all five batches in flight at once. Through Oncegate there must not be more
 // duplicates or failed records than directly with Kafka at the same time.
-func TestLeadersKeepMoving(t *testing.T) {
-	tier.Long(t)
+func TestLeadersKeepMoving_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	c := mortal.Get(t)
 	ways := map[string][]string{direct: c.Bootstrap()}
 	ways[sidecar] = []string{startOncegate(t, c.Bootstrap(), "127.0.0.1").Bootstrap()}

@@ -49,8 +49,8 @@ func sentAgain(t *testing.T, r *run) {
 
 // A connection freezes in both directions, but stays open. Clients and Oncegate notice it
 // only by their timeouts.
-func TestHalfOpenConnections(t *testing.T) {
-	tier.Long(t)
+func TestHalfOpenConnections_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	s := scenario{
 		cluster: newest.Get(t), clients: clients, records: 1000, pace: time.Millisecond,
@@ -65,8 +65,8 @@ func TestHalfOpenConnections(t *testing.T) {
 }
 
 // The oldest Kafka 4, with acknowledgements lost on both hops.
-func TestOldestKafka(t *testing.T) {
-	tier.Long(t)
+func TestOldestKafka_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V40, Brokers: 3})
 	s := scenario{cluster: c, clients: clients, records: 1500, pace: time.Millisecond, near: lostAcks, far: lostAcks}

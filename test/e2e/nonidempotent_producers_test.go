@@ -213,8 +213,8 @@ const slowBrokers = "seed=1 delay=30ms delay-ack=1"
 // The producers send no producer id. Oncegate or a broker is killed while acknowledgements are
 // on their way. With its journal, Oncegate still stores each record once. In the control run,
 // all connections break as often.
-func TestPlainProducersSurviveKills(t *testing.T) {
-	tier.Long(t)
+func TestPlainProducersSurviveKills_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	names := []string{"kafka-go", "java"}
 	if *allClients {
 		// franz-go is missing: with idempotence off and several requests in flight, it

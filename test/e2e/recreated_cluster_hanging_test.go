@@ -83,8 +83,8 @@ func oldClient() kgo.Opt { return kgo.MaxVersions(kversion.V2_6_0()) }
 
 // Like TestKafkaIsMadeAnew, but an idle client's connection still looks open. The new Kafka
 // gives out the same producer ids again, and records with these ids must be stored.
-func TestKafkaIsMadeAnewWhileAConnectionHangs(t *testing.T) {
-	tier.Clusters(t)
+func TestKafkaIsMadeAnewWhileAConnectionHangs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	h := newHanging(t)
 	first := h.client(oldClient())
@@ -98,8 +98,8 @@ func TestKafkaIsMadeAnewWhileAConnectionHangs(t *testing.T) {
 // The new Kafka gives a client the producer id that Oncegate has used for its stamps.
 // Oncegate must not use it any more: otherwise Kafka would take the client's records for
 // duplicates.
-func TestStampsOfAFormerKafka(t *testing.T) {
-	tier.Clusters(t)
+func TestStampsOfAFormerKafka_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	h := newHanging(t)
 	first := h.client(oldClient(), kgo.DisableIdempotentWrite())

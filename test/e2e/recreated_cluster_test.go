@@ -16,8 +16,8 @@ import (
 // Kafka is created again with the same cluster id, as with "docker compose rm" and "up". It
 // gives out its first producer ids once more. Records that are sent then must not be taken
 // for duplicates of those in the old Kafka.
-func TestKafkaIsMadeAnew(t *testing.T) {
-	tier.Clusters(t)
+func TestKafkaIsMadeAnew_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})
 	c.CreateTopic(t, "orders", 1, nil)

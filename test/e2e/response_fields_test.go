@@ -96,8 +96,8 @@ func answerAt(t *testing.T, addr string, req *kmsg.ProduceRequest) *kmsg.Produce
 }
 
 // Answers that Oncegate makes or changes say what Kafka's say.
-func TestAnswersAreKafkas(t *testing.T) {
-	tier.Clusters(t)
+func TestAnswersAreKafkas_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	r := newFieldsRig(t)
 	c, direct := r.cluster, r.cluster.Bootstrap()[0]

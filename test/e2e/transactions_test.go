@@ -34,8 +34,8 @@ func produceTransactions(ctx context.Context, w workload) error {
 
 // Transactions go through Oncegate while acknowledgements get lost on both hops. Committed
 // records must be stored once, and aborted ones must not be visible.
-func TestTransactions(t *testing.T) {
-	tier.Clusters(t)
+func TestTransactions_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	const records = 1200
 	s := scenario{
@@ -48,8 +48,8 @@ func TestTransactions(t *testing.T) {
 
 // A second producer with the same transactional id fences the first. That must also work
 // through Oncegate.
-func TestZombieIsFenced(t *testing.T) {
-	tier.Clusters(t)
+func TestZombieIsFenced_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	c := newest.Get(t)
 	o := startOncegate(t, c.Bootstrap(), "127.0.0.1")

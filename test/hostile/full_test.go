@@ -29,8 +29,8 @@ import (
 
 // A greedy client fills every table of an Oncegate that has the default settings and a real memory
 // limit. Oncegate must stay alive, keep serving a modest client, and lose none of its messages.
-func TestEveryTableFull(t *testing.T) {
-	tier.Long(t)
+func TestEveryTableFull_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	for _, c := range []struct {
 		mebibytes, connections int
 		rule, stateInMemory    bool

@@ -58,8 +58,8 @@ func mustEqual(t *testing.T, what string, got, want []string) {
 
 // Each record is acknowledged with its offset, and a consumer reads it, with and
 // without a group. The test runs with the newest client and with the oldest 4.x.
-func TestProduceAndConsume(t *testing.T) {
-	tier.Long(t)
+func TestProduceAndConsume_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	c := cluster.Get(t)
 	for _, version := range []string{"", kafka.V40} {
 		topic := "produced" + version

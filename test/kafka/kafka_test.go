@@ -65,8 +65,8 @@ func read(t *testing.T, bootstrap []string, topic string, n int) (values []strin
 // When a broker was killed, stopped or paused, it comes back with the same address and
 // all its records. This is so with every version of Kafka. The controller is a separate
 // process here.
-func TestRestart(t *testing.T) {
-	tier.Long(t)
+func TestRestart_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	for _, version := range []string{V40, V44} {
 		t.Run(version, func(t *testing.T) {
 			began := time.Now()

@@ -27,8 +27,8 @@ import (
 
 // Clients log in to Kafka themselves, by SCRAM, and Oncegate has no login. The topics have a rule by header.
 // The users are named by their rights. The control runs without Oncegate.
-func TestKeysOfClientsOwnLogins(t *testing.T) {
-	tier.Long(t)
+func TestKeysOfClientsOwnLogins_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	k := secured.Start(t, secured.NewAuthority(t), secured.Options{Brokers: 2, ACLs: true})
 	for user, operations := range map[string][]kadm.ACLOperation{"writer": {kadm.OpWrite}, "reader": {kadm.OpRead}, "both": {kadm.OpWrite, kadm.OpRead}} {
 		acls := kadm.NewACLs().Topics("keyed-").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(operations...).Allow("User:" + user).AllowHosts()

@@ -22,13 +22,13 @@ import (
 
 var scramLogin = scram.Auth{User: secured.User, Pass: secured.Secret}
 
-func TestClientsOwnLoginWithSCRAM(t *testing.T) {
-	tier.Clusters(t)
+func TestClientsOwnLoginWithSCRAM_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	checkOwnLogins(t, map[string]sasl.Mechanism{"SCRAM-SHA-512": scramLogin.AsSha512Mechanism()})
 }
 
-func TestClientsOwnLogins(t *testing.T) {
-	tier.Long(t)
+func TestClientsOwnLogins_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	checkOwnLogins(t, map[string]sasl.Mechanism{
 		"PLAIN":         plain.Auth{User: secured.User, Pass: secured.Secret}.AsMechanism(),
 		"SCRAM-SHA-512": scramLogin.AsSha512Mechanism(),

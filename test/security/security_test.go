@@ -8,8 +8,8 @@ import (
 )
 
 // All tests share one cluster, since a start takes longer than the tests.
-func TestRealKafka(t *testing.T) {
-	tier.Clusters(t)
+func TestRealKafka_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	ca := secured.NewAuthority(t)
 	o := secured.Options{Brokers: 2, Sessions: sessions}
 	if *full {

@@ -18,8 +18,8 @@ import (
 
 // The embedded broker has no compaction, never forgets producers, and has no
 // transaction index.
-func TestAuditOfRealKafka(t *testing.T) {
-	tier.Clusters(t)
+func TestAuditOfRealKafka_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	for _, version := range []string{kafka.V40, kafka.V44} {
 		t.Run(version, func(t *testing.T) {
 			cluster := kafka.Start(t, kafka.Options{Version: version, Brokers: 1, Config: map[string]string{

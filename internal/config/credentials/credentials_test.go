@@ -82,8 +82,8 @@ func logIn(t *testing.T, u *Users, mechanism, user, password, authzID string) (a
 
 // Each user can log in with the right secret, and only by the mechanisms that the
 // form of the secret allows.
-func TestLogIn(t *testing.T) {
-	tier.WithoutRace(t)
+func TestLogIn_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	text := strings.Join([]string{
 		"# users", "", "alice:" + password, "bob:" + hashed(t, password) + "\r",
 		"carol:" + inKafkasForm(t, ScramSHA256, "carol", password), "dave:" + inKafkasForm(t, ScramSHA512, "dave", password),

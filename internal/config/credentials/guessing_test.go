@@ -113,8 +113,8 @@ func TestManyClientsOfOneUser(t *testing.T) {
 
 // A refusal takes the same time for every name. So the time doesn't reveal which
 // users exist, nor which have logged in.
-func TestRefusalsTakeAsLong(t *testing.T) {
-	tier.WithoutRace(t)
+func TestRefusalsTakeAsLong_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	u := usersOf(t, "slow:"+withCost(t, 7), "fast:"+withCost(t, 5), "known:"+withCost(t, 7), "plain:"+password)
 	if err := try(u, "host", "known", password); err != nil {
 		t.Fatal(err)

@@ -198,8 +198,8 @@ func nextBatches(newest uint64, most int) (all [][]uint64) {
 	return all
 }
 
-func TestModelCheck(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheck_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	for _, precaution := range []bool{false, true} {
 		for _, l := range []left{{records: 4, failures: 1, others: 1}, {records: 5, failures: 1}, {records: 4, others: 2}} {
 			e := explorer{precaution: precaution}
@@ -211,8 +211,8 @@ func TestModelCheck(t *testing.T) {
 	}
 }
 
-func TestModelCheckFindsPlantedBugs(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	for name, b := range map[string]bug{
 		"an Oncegate knows only its own marks":       marksAreNotShared,
 		"a mark is only closed":                      noOpening,

@@ -82,8 +82,8 @@ func lastValues(log []message) map[uint64]uint64 {
 
 // A program sends a history. Oncegate forgets any of its ids, and the program sends it again from any place on, over
 // the same connection or a new one. Each row must end as in the history, however small the memory is.
-func TestReplayEndsAsItsHistory(t *testing.T) {
-	tier.Exhaustive(t)
+func TestReplayEndsAsItsHistory_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	wrongInControl := 0
 	for seed := range uint64(20_000) {
 		r := rand.New(rand.NewPCG(seed, 0))

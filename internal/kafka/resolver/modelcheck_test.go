@@ -33,8 +33,8 @@ var (
 )
 
 // Each result is true, and stays so. No slot is filled twice. Without further faults, each taker comes to an end.
-func TestModelCheck(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheck_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	worlds := map[string]small{
 		"equal retries": same, "parts": parts, "overlapping retries": overlap, "counted writers": counted, "expired state": expired,
@@ -53,8 +53,8 @@ func TestModelCheck(t *testing.T) {
 }
 
 // The model check finds each planted bug.
-func TestModelCheckFindsPlantedBugs(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	with := func(s small, b bug) small {
 		s.bug = b

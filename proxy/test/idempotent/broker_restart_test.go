@@ -43,8 +43,8 @@ func TestRetryThatTheBrokerForgot(t *testing.T) {
 
 // Much has been written to the partition within a minute. Oncegate knows where the batch is,
 // so it must not read the rest while the client waits.
-func TestForgottenBatchIsFoundAtOnce(t *testing.T) {
-	tier.WithoutRace(t)
+func TestForgottenBatchIsFoundAtOnce_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	r := NewRig(t)
 	c, now := r.Dial(t), time.Now().UnixMilli()

@@ -25,8 +25,8 @@ import (
 // id. The broker reports errors for batches that are stored and for others that aren't.
 // Connections break on both sides. Each id is stored exactly once, though all messages are
 // equal.
-func TestEachKeyIsStoredOnce(t *testing.T) {
-	tier.Suites(t)
+func TestEachKeyIsStoredOnce_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for id, n := range crashes(t, 1, ByHeader) {
 		if n != 1 {
@@ -36,8 +36,8 @@ func TestEachKeyIsStoredOnce(t *testing.T) {
 }
 
 // The same with three Oncegates that share their keys. Each program connects to any of them.
-func TestEachSharedKeyIsStoredOnce(t *testing.T) {
-	tier.Suites(t)
+func TestEachSharedKeyIsStoredOnce_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	server := redis.Start(t)
 	for id, n := range crashes(t, 3, Sharing(t, server)) {
@@ -48,8 +48,8 @@ func TestEachSharedKeyIsStoredOnce(t *testing.T) {
 }
 
 // The control: without keys, the same programs store most messages several times.
-func TestWithoutKeysCrashesCauseDuplicates(t *testing.T) {
-	tier.Suites(t)
+func TestWithoutKeysCrashesCauseDuplicates_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	twice := 0
 	for _, n := range crashes(t, 1, nil) {

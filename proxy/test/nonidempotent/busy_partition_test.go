@@ -24,8 +24,8 @@ func fill(t *testing.T, r *Rig) int64 {
 }
 
 // A part of a retry is stored once, and the client doesn't have to try several times.
-func TestPartOfARetryInABusyLog(t *testing.T) {
-	tier.WithoutRace(t)
+func TestPartOfARetryInABusyLog_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	r := ErrorRig(t, InDoubt, true)
 	end := fill(t, r)
@@ -42,8 +42,8 @@ func TestPartOfARetryInABusyLog(t *testing.T) {
 
 // The same with brokers that have no topic ids. Here Oncegate reads the log before it answers
 // a retry. It must find the original's offset.
-func TestRetryInABusyLogWithoutTopicIDs(t *testing.T) {
-	tier.WithoutRace(t)
+func TestRetryInABusyLogWithoutTopicIDs_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	broker := NewBroker(t, kfake.MaxVersions(kversion.V2_6_0()))
 	r := NewRigBefore(t, broker, broker.ListenAddrs())

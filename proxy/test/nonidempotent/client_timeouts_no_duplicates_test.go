@@ -31,8 +31,8 @@ const slippedThrough = 10
 //
 // It is not parallel. The slower the proxy, the more these clients send. Among other tests that feeds
 // itself, until those get no turn for many seconds.
-func TestStoredOnceWhereClientsAreImpatient(t *testing.T) {
-	tier.Suites(t)
+func TestStoredOnceWhereClientsAreImpatient_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	broker, addr := slowBroker(t, NewDice(3), impatientClients, 15, false)
 	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp, c.InDoubtTTL = impatience, time.Hour })
 	r.BrokerAddr = r.Addr().String()

@@ -61,8 +61,8 @@ const (
 // The broker is slow and clients have short timeouts. So batches and their retries are in
 // flight at the same time. They are refused, stored, or answered with an error. There must
 // never be more successes than copies in the log.
-func TestSuccessesAreStoredWhereClientsAreImpatient(t *testing.T) {
-	tier.Suites(t)
+func TestSuccessesAreStoredWhereClientsAreImpatient_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	broker, addr := slowBroker(t, NewDice(1), 1, 20, true)
 	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = impatience })
@@ -83,8 +83,8 @@ func TestSuccessesAreStoredWhereClientsAreImpatient(t *testing.T) {
 }
 
 // The same while Oncegate is killed again and again.
-func TestSuccessesAreStoredWhereOncegateIsKilled(t *testing.T) {
-	tier.Suites(t)
+func TestSuccessesAreStoredWhereOncegateIsKilled_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	luck := NewDice(2)
 	broker, addr := slowBroker(t, luck, 1, 20, true)

@@ -12,8 +12,8 @@ import (
 
 // Clients read successes and reset their connections while other answers are on their way.
 // Each success must have its own copy.
-func TestSuccessesBeforeManyResets(t *testing.T) {
-	tier.Suites(t)
+func TestSuccessesBeforeManyResets_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	const clientCount, resets = 3, 50
 	r := NewRig(t)

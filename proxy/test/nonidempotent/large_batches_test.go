@@ -10,8 +10,8 @@ import (
 )
 
 // A batch is too large to look into. Its retry is stored, whatever became of the original.
-func TestRetryOfAVeryLargeBatch(t *testing.T) {
-	tier.WithoutRace(t) // with it, decompressing 32 MiB takes longer than clients wait
+func TestRetryOfAVeryLargeBatch_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t) // with the race detector, decompressing 32 MiB takes longer than clients wait
 	t.Parallel()
 	small, large := produceValue(1, "1", -1, 1), produceValue(1, "1", -1, 33<<20)
 	for name, c := range map[string]struct {

@@ -29,8 +29,8 @@ func TestOtherBatchesReplaceValues(t *testing.T) {
 	}
 }
 
-func TestBatchTooLargeToReadReplacesValues(t *testing.T) {
-	tier.WithoutRace(t)
+func TestBatchTooLargeToReadReplacesValues_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	const tooMuch = 33 << 20 // more than Oncegate decompresses
 	replacesValue(t, func(*Client) *kmsg.ProduceRequest { return produceValue(1, "2", -1, tooMuch) })

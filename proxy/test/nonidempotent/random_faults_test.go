@@ -16,8 +16,8 @@ import (
 // in other batches than before. The broker reports errors for batches that are stored and for
 // others that aren't. Connections break on both sides. There must never be more successes than
 // copies in the log.
-func TestSuccessesAreStored(t *testing.T) {
-	tier.Suites(t)
+func TestSuccessesAreStored_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	broken := NewDice(1)
 	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {

@@ -94,8 +94,8 @@ func TestHandleChangesUnderARetry(t *testing.T) {
 
 // The brokers have no topic ids, and a partition gets 70 MB a minute. A retry is still
 // recognised.
-func TestRetryOnABusyPartition(t *testing.T) {
-	tier.WithoutRace(t)
+func TestRetryOnABusyPartition_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	r, release := NewHoldingRig(t, kversion.V2_6_0())
 	now, direct := time.Now().UnixMilli(), r.Direct(t)

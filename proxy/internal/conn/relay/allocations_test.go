@@ -22,8 +22,8 @@ import (
 // A Produce request costs no allocation on its way through the proxy, whether its batches are
 // new or duplicates. The client and the broker run in this process, and allocate nothing
 // either.
-func TestAllocatesNothing(t *testing.T) {
-	tier.WithoutRace(t) // with it, sync.Pool drops memory at random
+func TestAllocatesNothing_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t) // with the race detector, sync.Pool drops memory at random
 	const pipelined = 5
 	for _, c := range []struct {
 		name       string

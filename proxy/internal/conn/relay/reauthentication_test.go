@@ -96,8 +96,8 @@ func TestRenewedTwiceWhileAClientIsSlow(t *testing.T) {
 }
 
 // Whatever is in flight when a connection is replaced, each request gets its answer, in order.
-func TestRenewedOverAndOver(t *testing.T) {
-	tier.Suites(t)
+func TestRenewedOverAndOver_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	r := NewRig(t)
 	c := r.Dial(t)

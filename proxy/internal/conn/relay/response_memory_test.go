@@ -13,8 +13,8 @@ import (
 // Many connections keep their last requests until they know that the answers have arrived. They ask
 // in time, so that they stay within their share of the memory. Beyond it, answers would count as
 // arrived without a question.
-func TestAnsweredRequestsStayWithinTheirShare(t *testing.T) {
-	tier.Suites(t)
+func TestAnsweredRequestsStayWithinTheirShare_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	const budget = 4 << 20
 	r := NewRig(t, func(c *proxy.Config) { c.MemoryBudget = budget })
