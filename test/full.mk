@@ -48,7 +48,7 @@ keys: ## programs that are killed 100 times and send again, with keys, while Onc
 
 keys-stores: ## for each of STORES: the same with a shared store, and masters that die, hang or lose keys; installs Valkey and Kvrocks with micromamba
 	for store in $(STORES); do export ONCEGATE_TEST_STORE=$$store; echo "*** $$store"; \
-		$(GO) test ./internal/store/keystore ./test/fill -count=1 && \
+		$(GO) test ./internal/store/keystore ./test/fill -count=1 -run . && \
 		$(GO) test ./test/stores -count=1 -v -timeout 30m -parallel 4 -full && \
 		$(call KEY_KILLS,shared|emptied) || exit 1; \
 	done

@@ -17,6 +17,7 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -71,7 +72,8 @@ func listing(t *testing.T, dir string) (text string) {
 }
 
 // The proxy itself is the control: the check says "Ready" just if it starts.
-func TestReadyMeansThatTheProxyStarts(t *testing.T) {
+func TestReadyMeansThatTheProxyStarts_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	k, _ := embedded(t)
 	top, file := t.TempDir(), fileWith(t, "text")
 	dir := func(name string, files ...string) string {

@@ -14,11 +14,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The last line is one JSON object with these names. Other programs read it.
-func TestDemoJSON(t *testing.T) {
+func TestDemoJSON_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
@@ -64,7 +66,8 @@ func TestDemoJSON(t *testing.T) {
 
 // With --stay, the first line is the status page's address. The page shows that the demo's
 // duplicates are stopped. The last lines have the addresses for other producers.
-func TestDemoStays(t *testing.T) {
+func TestDemoStays_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	ctx, end := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer end()
 	out, in := io.Pipe()

@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/scan"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -59,7 +60,8 @@ func TestTimestampTellsCopiesFromEqualReadings(t *testing.T) {
 }
 
 // Two feeders send the same messages to a compacted topic. Each message has a record key of its own.
-func TestCompactedEnforce(t *testing.T) {
+func TestCompactedEnforce_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	broker := auditBroker(t, "other")
 	rules := map[string]int64{
 		"record-key enforce compacted=enforce": 10, "key enforce compacted=enforce": 10,

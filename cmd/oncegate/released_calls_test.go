@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // This file has calls that ended with 0 in the releases, and still do.
@@ -49,7 +50,8 @@ func TestAuditOfAnOpenListener(t *testing.T) {
 }
 
 // The caller lacks some of the running Oncegate's settings.
-func TestCheckWithAPartOfTheSettings(t *testing.T) {
+func TestCheckWithAPartOfTheSettings_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	embedded(t)
 	state := "STATE_DIR=" + t.TempDir()
 	checkWith(t, state)

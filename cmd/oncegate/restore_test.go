@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/test/audited"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // A wrong rule has left out updates of a compacted topic. One row has got a newer value since.
@@ -55,7 +56,8 @@ func TestRestore(t *testing.T) {
 }
 
 // A run that puts nothing back says why, unless nothing is missing.
-func TestRestoreGivesNoFalseAllClear(t *testing.T) {
+func TestRestoreGivesNoFalseAllClear_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	broker := auditBroker(t, "left-out", "payments", "other", "empty")
 	gate := gateBefore(t, broker, "IDEMPOTENCY_KEYS=payments json:order enforce dead-letter=left-out")
 	payment := func(id string) kgo.Record { return kgo.Record{Value: []byte(`{"order":1,"cents":5,"id":` + id + `}`)} }

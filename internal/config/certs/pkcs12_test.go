@@ -9,6 +9,8 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 func TestCAWithANegativeSerialNumber(t *testing.T) {
@@ -39,7 +41,8 @@ func TestTooManyRounds(t *testing.T) {
 }
 
 // Java stops at 5,000,000 rounds. OpenSSL and release 0.3.0 do not.
-func TestMoreRoundsThanJavaTakes(t *testing.T) {
+func TestMoreRoundsThanJavaTakes_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	if _, err := firstPair("X", at("chain.pem"), at("slow.key"), Passwords{Key: password}); err != nil {
 		t.Error(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // acknowledge records that a broker has stored a batch whose keys are claimed.
@@ -56,7 +57,8 @@ func TestMasterBecomesReplica(t *testing.T) {
 
 // Many batches are acknowledged at once. The store can't take all the news within the time for one
 // answer. It must get them in parts, or it would count as down for ever.
-func TestMuchNews(t *testing.T) {
+func TestMuchNews_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	var slow atomic.Bool
 	way, err := redis.Relay(redis.Start(t).Addr, func(p redis.Piece) {

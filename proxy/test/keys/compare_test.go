@@ -15,6 +15,7 @@ import (
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -81,7 +82,8 @@ end
 return 'none'`
 
 // Each Oncegate has another compare= than the one before it, and gets repeats of all earlier ids.
-func TestAChangeOfCompareMakesNoConflict(t *testing.T) {
+func TestAChangeOfCompareMakesNoConflict_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for _, where := range []string{"memory", "STATE_DIR", "store"} {
 		for _, rejects := range []bool{false, true} {

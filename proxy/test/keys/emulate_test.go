@@ -5,11 +5,13 @@ import (
 	"time"
 
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // Kafka has no idempotence. A batch is stored, and Oncegate is killed before it knows. The
 // application sends its messages again a minute later, with new timestamps.
-func TestKeysAfterAKillWithoutIdempotence(t *testing.T) {
+func TestKeysAfterAKillWithoutIdempotence_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	// "ac" fits into the slot of "ab". Written there, it must store nothing.
 	for again, ifStored := range map[string]string{"ab": "ab", "abc": "abc", "ac": "abc"} {

@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // These tests are about the last value of a record key, if its messages pass several Oncegates, or a restart.
@@ -181,7 +182,8 @@ func TestOldRecordOutlivesALossOfTheStore(t *testing.T) {
 }
 
 // A client with acks=0 replays two values. The store is down during the first, which Oncegate knows or not.
-func TestReplayWithoutAcksAcrossAnOutage(t *testing.T) {
+func TestReplayWithoutAcksAcrossAnOutage_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for _, isKnown := range []bool{false, true} {
 		server := redis.Start(t)

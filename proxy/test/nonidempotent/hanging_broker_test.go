@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // hanging is a broker that can be made to hang. Like Kafka, it reads one request of a connection after the
@@ -131,7 +132,8 @@ const longHang = 6 * time.Second
 
 // Kafka drops most of a closed connection's requests. Oncegate can't tell whether Kafka alone would have had
 // such a backlog, so it must store them all: a duplicate is better than a loss.
-func TestClosedWhileTheBrokerHangs(t *testing.T) {
+func TestClosedWhileTheBrokerHangs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		leaving
@@ -154,7 +156,8 @@ func TestClosedWhileTheBrokerHangs(t *testing.T) {
 }
 
 // With acks=1, Kafka alone would not have waited for the replicas, and would have stored all.
-func TestClosedWhileReplicasLag(t *testing.T) {
+func TestClosedWhileReplicasLag_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	_, ours := leaving{requests: 20, acks: 1, end: closeAll}.stored(t, newHanging(t, true), after(longHang))
 	Expect(t, "stored", ours, 20)
@@ -170,7 +173,8 @@ func TestEqualMessagesBeforeAnEndAreStored(t *testing.T) {
 }
 
 // The broker hangs before Oncegate has a connection to it for the client.
-func TestClosedBeforeTheBrokerIsReached(t *testing.T) {
+func TestClosedBeforeTheBrokerIsReached_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	h := newHanging(t, false)
 	h.hangs.Store(true)

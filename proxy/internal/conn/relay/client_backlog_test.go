@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/conn/relay"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // onAnotherMachine makes the kernel tell nothing about the clients' own sockets.
@@ -74,7 +75,8 @@ func newBacklog(t *testing.T, through bool, where func(*Rig), change ...func(*pr
 
 // A client with a backlog gives up and closes its connection. That news waits behind its unsent
 // requests. Its retries come before or after the broker's answers.
-func TestRetryBehindABacklog(t *testing.T) {
+func TestRetryBehindABacklog_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for machine, where := range machines {
 		for _, first := range []string{"the retry", "the answers"} {

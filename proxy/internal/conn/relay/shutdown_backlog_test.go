@@ -12,11 +12,13 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // A client has a backlog for a slow broker when a shutdown begins. Each of its batches that is stored
 // gets a success, so that the client sends none of them again through another Oncegate.
-func TestShutdownUnderABacklog(t *testing.T) {
+func TestShutdownUnderABacklog_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	const drainTimeout = 20 * time.Second
 	for name, tc := range map[string]struct {

@@ -9,11 +9,13 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // Clients that ask for large answers and read none are disconnected once others wait for the
 // memory.
-func TestUnreadAnswers(t *testing.T) {
+func TestUnreadAnswers_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	r := NewRig(t, func(c *proxy.Config) { c.MemoryBudget = 8 << 20 })
 	large := "large"
