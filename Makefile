@@ -17,7 +17,7 @@ SUITES = ./test/hostile ./test/differential ./test/security $(ACCESSORIES) \
 WITHOUT_RACE := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/kafka/wire ./internal/kafka/records ./internal/config ./internal/config/certs
 
 # The packages that have tests with a suffix. A test in levels_test.go fails if one is missing.
-COMPUTING := ./dedup/... ./internal/config ./internal/config/certs ./internal/ids/replay ./internal/kafka/resolver
+COMPUTING := ./dedup/... ./internal/config ./internal/config/certs ./internal/ids/replay ./internal/kafka/resolver ./proxy/internal/writer/core
 ON_EMBEDDED := ./proxy ./proxy/test/... ./proxy/internal/conn/relay ./internal/config/credentials ./internal/store/keystore
 ON_KAFKA := ./test/e2e ./test/security ./cmd/oncegate ./internal/audit/scan ./upstream
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
@@ -86,7 +86,6 @@ race: tools ## the tests of `make test`, with the race detector
 
 exhaustive: ## the _Slow tests that only compute, such as the model checks of small worlds
 	@$(TEST) -timeout 60m -run _Slow $(COMPUTING)
-	@$(TEST) -timeout 60m -run TestModelCheck ./proxy/internal/writer/core
 
 clusters: more-tools ## the _Slow tests of the packages that use real Kafka
 	@rm -f $(NOT_RUN_FILE)

@@ -24,9 +24,3 @@ func SkipUnlessNamed(t *testing.T) {
 		t.Skip("run it without -race")
 	}
 }
-
-// Exhaustive is SkipUnlessNamed for the writer's model checks, whose names have no suffix.
-func Exhaustive(t *testing.T) {
-	t.Helper()
-	SkipUnlessNamed(t)
-}

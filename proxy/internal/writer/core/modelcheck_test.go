@@ -35,8 +35,8 @@ var (
 
 // Each success has its record at its offset. No part is stored twice, unless the broker forgets the producer or the
 // log can't be read. The last copies are in the client's order. And each part gets an answer.
-func TestModelCheck(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheck_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	worlds := map[string]small{
 		"faults": faulty, "restarts": restarting, "lost states": forgetful, "an invalid part": refusing, "a blamed part": blaming,
@@ -55,8 +55,8 @@ func TestModelCheck(t *testing.T) {
 	}
 }
 
-func TestModelCheckFindsPlantedBugs(t *testing.T) {
-	tier.Exhaustive(t)
+func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	with := func(s small, b bug) small { s.bug = b; return s }
 	bugs := map[string]small{
