@@ -42,8 +42,13 @@ func load(t *testing.T, others ...string) {
 		t.Skip("NOT RUN: use `make pods`")
 	}
 	for _, archive := range append(others, filepath.Join(*current, "image.tar"), *app) {
-		must(t, command("sh", "-c", os.Getenv("PODS_LOAD")+` "$0"`, archive))
+		loadImage(t, archive)
 	}
+}
+
+func loadImage(t *testing.T, archive string) {
+	t.Helper()
+	must(t, command("sh", "-c", os.Getenv("PODS_LOAD")+` "$0"`, archive))
 }
 
 // TestSidecar has the cases that share one release of the chart.

@@ -18,7 +18,7 @@ func TestManual(t *testing.T) {
 		t.Skip("not in the short form")
 	}
 	load(t)
-	steps := blocks(t, "From nothing to a first pod")
+	steps := blocks(section(t, "kubernetes.md", "From nothing to a first pod"))
 	if len(steps) != 4 {
 		t.Fatalf("the manual has %d steps, and this test knows 4", len(steps))
 	}
@@ -58,14 +58,19 @@ func TestManual(t *testing.T) {
 	control.expectDuplicates(t)
 }
 
-// blocks returns the code in a section of docs/kubernetes.md.
-func blocks(t *testing.T, heading string) (all []string) {
+// section returns the text under a heading of a page in docs.
+func section(t *testing.T, page, heading string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/kubernetes.md")
+	whole, err := os.ReadFile("../../docs/" + page)
 	check(t, err)
-	_, section, _ := strings.Cut(string(page), "## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(section, -1) {
+	_, text, _ := strings.Cut(string(whole), "## "+heading+"\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	return text
+}
+
+// blocks returns the code blocks in a text.
+func blocks(text string) (all []string) {
+	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(text, -1) {
 		all = append(all, m[1])
 	}
 	return all

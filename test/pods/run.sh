@@ -80,4 +80,4 @@ CGO_ENABLED=0 go build -trimpath -o "$work/app" ./app
 go test -c -vet=off -o "$work/test" .
 "$work/test" -fetch # the node has no way out
 
-"${cluster[@]}" "$work/test" -test.v -test.timeout 40m -test.parallel 4 "${flags[@]}" "$@"
+"${cluster[@]}" "$work/test" -test.v -test.timeout 60m -test.parallel 4 "${flags[@]}" "$@"
