@@ -10,8 +10,18 @@ import (
 )
 
 // microBenchmarks are the packages whose Go benchmarks are compared. Every batch passes
-// through them.
-var microBenchmarks = []string{"dedup", "internal/kafka/wire"}
+// through them. Each has the folders in which a revision may keep it.
+var microBenchmarks = [][]string{{"dedup"}, {"internal/kafka/wire", "internal/wire"}}
+
+// folderIn returns the first of some folders that a tree has, or else the last one.
+func folderIn(tree string, folders []string) (folder string) {
+	for _, folder = range folders {
+		if _, err := os.Stat(filepath.Join(tree, folder)); err == nil {
+			break
+		}
+	}
+	return folder
+}
 
 // compared is one of the two revisions that are compared.
 type compared struct {
@@ -48,7 +58,8 @@ func (b *bench) runCompare() error {
 // compareBenchmarks runs Go benchmarks of both sides in turn.
 func (b *bench) compareBenchmarks(sides []*compared) error {
 	for n, side := range sides {
-		for i, folder := range microBenchmarks {
+		for i, folders := range microBenchmarks {
+			folder := folderIn(side.tree, folders)
 			test := filepath.Join(b.dir, fmt.Sprintf("side%d-%d.test", n, i))
 			cmd := exec.Command("go", "test", "-c", "-o", test, "./"+folder)
 			cmd.Dir = side.tree
@@ -62,12 +73,13 @@ func (b *bench) compareBenchmarks(sides []*compared) error {
 		for _, side := range sides {
 			for i, test := range side.tests {
 				cmd := exec.Command(test, "-test.run", "^$", "-test.bench", ".", "-test.benchtime", "100ms", "-test.benchmem")
-				cmd.Dir = filepath.Join(side.tree, microBenchmarks[i])
+				folder := folderIn(side.tree, microBenchmarks[i])
+				cmd.Dir = filepath.Join(side.tree, folder)
 				out, err := cmd.Output()
 				if err != nil {
-					return fmt.Errorf("the benchmarks of %s: %w\n%s", microBenchmarks[i], err, out)
+					return fmt.Errorf("the benchmarks of %s: %w\n%s", folder, err, out)
 				}
-				side.text.Write(out)
+				side.text.Write(bytes.ReplaceAll(out, []byte(folder), []byte(microBenchmarks[i][0]))) // benchstat pairs them by package
 			}
 		}
 	}
