@@ -64,6 +64,7 @@ var allowed = map[string]string{
 	"internal/kafka/resolver":             "",
 	"internal/kafka/sequence":             "",
 	"internal/kafka/wire":                 "",
+	"internal/printable":                  "",
 	"internal/recent":                     "",
 	"internal/sorting":                    "",
 	"internal/report/counts":              "",
@@ -124,7 +125,7 @@ var allowed = map[string]string{
 // them, or anything in test/, or package testing.
 var forTests = []string{"proxy/test"}
 
-const everywhere = "input kafkaerr produceerr recent sequence sorting wire"
+const everywhere = "input kafkaerr printable produceerr recent sequence sorting wire"
 
 var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/kafka/resolver", "proxy/internal/writer/core"}
 

@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/credentials"
+	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
@@ -284,7 +285,7 @@ func newLogger(cfg *config.Config, w io.Writer) *zap.Logger {
 	}
 	// An error that hits every connection is logged a few times a second, not
 	// once for each.
-	sink := zapcore.Lock(zapcore.AddSync(telemetry.PrintableLines(w)))
+	sink := zapcore.Lock(zapcore.AddSync(printable.Lines(w)))
 	core := zapcore.NewSamplerWithOptions(zapcore.NewCore(encoder, sink, level), time.Second, 20, 1000)
 	return zap.New(core)
 }

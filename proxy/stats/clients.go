@@ -3,6 +3,8 @@ package stats
 import (
 	"maps"
 	"sync"
+
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // OtherClients is the name under which all client ids beyond the limit are counted.
@@ -24,7 +26,7 @@ type ClientCounts struct {
 
 // of returns the counts of a client id. The caller holds mu.
 func (c *Clients) of(clientID string) *ClientCounts {
-	clientID = printable(clientID)
+	clientID = printable.Name(clientID)
 	counts := c.known[clientID]
 	if counts == nil && len(c.known) >= c.Limit {
 		clientID = OtherClients
@@ -62,3 +64,7 @@ func (c *Clients) Each(f func(clientID string, counts ClientCounts)) {
 		f(clientID, ClientCounts{Retries: counts.Retries, Errors: maps.Clone(counts.Errors)})
 	}
 }
+
+// Unprintable reports whether a character controls a terminal, ends a line, or changes the
+// direction of the text around it.
+func Unprintable(c rune) bool { return printable.IsUnsafe(c) }

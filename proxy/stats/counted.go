@@ -1,15 +1,19 @@
 package stats
 
-import "sync"
+import (
+	"sync"
 
-// maxCounted is the size of one generation of Counted. At least so many batches are remembered.
+	"github.com/oncegate/oncegate/internal/recent"
+)
+
+// maxCounted is how many batches Counted remembers at least.
 const maxCounted = 4096
 
 // Counted remembers the last stored batches whose records were counted. A broker acknowledges every
 // copy of a batch but stores only one, so its records must be counted only once.
 type Counted struct {
-	mu           sync.Mutex
-	newer, older map[uint64]int32
+	mu     sync.Mutex
+	counts recent.Map[uint64, int]
 }
 
 // Add notes that a stored batch has at least n records, and returns how many of them were not counted
@@ -17,17 +21,11 @@ type Counted struct {
 func (c *Counted) Add(place uint64, n int) (fresh int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	before := int(max(c.newer[place], c.older[place]))
+	before, _ := c.counts.Get(place)
 	if n <= before {
 		return 0
 	}
-	if len(c.newer) >= maxCounted {
-		c.newer, c.older = c.older, c.newer
-		clear(c.newer)
-	}
-	if c.newer == nil {
-		c.newer = make(map[uint64]int32)
-	}
-	c.newer[place] = int32(n)
+	c.counts.Min = maxCounted
+	c.counts.Put(place, n)
 	return n - before
 }

@@ -3,6 +3,8 @@ package stats
 import (
 	"maps"
 	"sync"
+
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // RuleName names a rule for ids by its topics and its identity. So a rule keeps its name
@@ -15,7 +17,7 @@ type RuleName struct {
 
 // String returns the first two words of the rule, as printable UTF-8.
 func (n RuleName) String() string {
-	return printable(n.Topics + " " + n.Kind + n.Rest)
+	return printable.Name(n.Topics + " " + n.Kind + n.Rest)
 }
 
 // Tally counts the records of a rule. Each record is counted in exactly one of the first five fields.

@@ -2,6 +2,7 @@ package stats
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 )
 
@@ -55,7 +56,7 @@ func TestCountedIsBounded(t *testing.T) {
 	if got := fmt.Sprint(c.Add(recent, 2), c.Add(recent, 3), c.Add(recent, 1), c.Add(0, 2)); got != "0 1 0 2" {
 		t.Errorf("the fresh records are %s", got)
 	}
-	if n := len(c.newer) + len(c.older); n > 2*maxCounted {
+	if n := len(maps.Collect(c.counts.All)); n > 2*maxCounted {
 		t.Errorf("%d batches are remembered", n)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
 )
 
@@ -29,7 +30,7 @@ func (j *Job) explainNoLetters(ctx context.Context, foreign int) error {
 		return err
 	}
 	if len(others) > 0 {
-		return &NoLetters{Why: fmt.Sprintf("%s has no dead letter of %s, but some of %s", letters, topic, audit.Printable(strings.Join(others, ", ")))}
+		return &NoLetters{Why: fmt.Sprintf("%s has no dead letter of %s, but some of %s", letters, topic, printable.Text(strings.Join(others, ", ")))}
 	}
 	swapped, err := sourcesOf(ctx, j.Topic)
 	switch {

@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // Options says what an [Auditor] looks for, and how much memory it may use.
@@ -172,7 +173,7 @@ func (a *Auditor) Result() (*Result, error) {
 	r.Counts = found.counts
 	r.Findings = found.list()
 	r.note(a.opts)
-	r.Verdict = audit.Printable(r.judge(a.opts))
+	r.Verdict = printable.Text(r.judge(a.opts))
 	return r, nil
 }
 

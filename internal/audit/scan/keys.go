@@ -10,6 +10,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/sorting"
 )
 
@@ -152,7 +153,7 @@ func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
 	}
 	note(r.deletes > 0 && r.LeftOut > 0, "tombstones without an id: %d; after one, a rule stores the repeats for its record key again, so it may leave out fewer", r.deletes)
 	for _, lack := range sorting.Sorted(maps.Keys(r.lacks), func(a, b identity.Lack) int { return strings.Compare(a.String(), b.String()) }) {
-		note(true, "records without an id: %d; %s", r.lacks[lack], audit.Printable(lack.String()))
+		note(true, "records without an id: %d; %s", r.lacks[lack], printable.Text(lack.String()))
 	}
-	note(o.Identity.Doubt() != "", "%s", audit.Printable(o.Identity.Doubt()))
+	note(o.Identity.Doubt() != "", "%s", printable.Text(o.Identity.Doubt()))
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // Advice is what was found for one topic. It has names and places, but no content.
@@ -111,7 +112,7 @@ func (a *Advice) offsetsRead() (n int64) {
 // Text returns the advice for people to read. It prints up to show lines of each list.
 func (a *Advice) Text(show int) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "topic %s: records: %d, partitions: %d", audit.Printable(a.Topic), a.Records, len(a.Ranges))
+	fmt.Fprintf(&b, "topic %s: records: %d, partitions: %d", printable.Text(a.Topic), a.Records, len(a.Ranges))
 	if a.Sampled {
 		fmt.Fprintf(&b, ", sampled: %d of %d offsets", a.offsetsRead(), a.Offsets)
 	}

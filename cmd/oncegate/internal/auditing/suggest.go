@@ -21,6 +21,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/suggest"
 	"github.com/oncegate/oncegate/internal/config/input"
 	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // Suggestions is the output of oncegate audit --suggest --json.
@@ -103,7 +104,7 @@ func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (c
 			return auditFailed, ctx.Err()
 		case err != nil:
 			advice, code = suggest.Failed(name, err), auditFailed
-			fmt.Fprintf(stderr, "oncegate audit: %s: %s\n", name, audit.Printable(err.Error()))
+			fmt.Fprintf(stderr, "oncegate audit: %s: %s\n", name, printable.Text(err.Error()))
 		case advice.Suggestion == nil:
 			code = max(code, suggestedNone)
 		default:

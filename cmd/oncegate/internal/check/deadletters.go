@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
 )
 
@@ -23,7 +24,7 @@ func (c *checker) checkDeadLetters(ctx context.Context, broker string) {
 		}
 		problems, err := kafka.Check(ctx, name, c.sourcesOf(name)...)
 		if err != nil {
-			report(fmt.Sprintf("the dead-letter topic %s could not be checked: %s", name, printable(err.Error())), "run the check again")
+			report(fmt.Sprintf("the dead-letter topic %s could not be checked: %s", name, printable.Text(err.Error())), "run the check again")
 		}
 		for _, p := range problems {
 			switch {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // Limits for sampling records.
@@ -35,7 +35,7 @@ func (c *checker) checkRegistry(ctx context.Context) {
 		if slices.ContainsFunc(c.plan.Rules, Rule.needsRegistry) {
 			add = c.Problem
 		}
-		add(printable(err.Error()), "check SCHEMA_REGISTRY_URL, and the settings for its login and TLS")
+		add(printable.Text(err.Error()), "check SCHEMA_REGISTRY_URL, and the settings for its login and TLS")
 		c.Registry, c.plan.Registry = No, nil
 	}
 }
@@ -73,7 +73,7 @@ func (c *checker) checkIDs(ctx context.Context, all []topic) {
 			case err != nil && ctx.Err() != nil:
 				found.Error = fmt.Sprintf("%v were not enough to read all topics", maxCheckTime)
 			case err != nil:
-				found.Error = printable(err.Error())
+				found.Error = printable.Text(err.Error())
 			}
 			c.Rules[n].Samples = append(c.Rules[n].Samples, found)
 			if !rule.skipsCompacted() || !t.compacts() {
@@ -113,7 +113,7 @@ func (c *checker) checkSamples(rule *Rule, found *RuleReport) {
 			unread = append(unread, s.Topic)
 		}
 	}
-	id := strings.ReplaceAll(printable(rule.Identity.String()), "%", "%%")
+	id := strings.ReplaceAll(printable.Text(rule.Identity.String()), "%", "%%")
 	findID := "correct the rule, or let the producers send the id; 'oncegate audit --topic TOPIC --suggest' looks for one"
 	if len(names) > 0 {
 		findID += ". The records have " + fields.Some(names)
@@ -135,6 +135,3 @@ func (c *checker) checkSamples(rule *Rule, found *RuleReport) {
 		reportTopics(empty, c.noteUnseen, "there are no records in %s, so "+id+" was not tried", "run the check again when there are some")
 	}
 }
-
-// printable escapes what a terminal would not show as text.
-var printable = audit.Printable

@@ -6,13 +6,14 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // checkRepeats reports what a rule would do to the sampled records that have the id of an earlier
 // record, but differ from it.
 func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	count := func(n int) string { return fmt.Sprintf("%d of the newest %d records of %s", n, s.Records, s.Topic) }
-	same := "have the " + printable(rule.Identity.String()) + " of an earlier one, but differ in " + fields.Some(s.DifferIn)
+	same := "have the " + printable.Text(rule.Identity.String()) + " of an earlier one, but differ in " + fields.Some(s.DifferIn)
 	findID := "'oncegate audit --topic " + s.Topic + " --suggest' looks for a better id"
 	addCompare := "add compare=" + cmp.Or(s.Compare, "PARTS") + " to the rule"
 
@@ -58,12 +59,12 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 // checkCompared reports what a rule's compare= does not see.
 func (c *checker) checkCompared(rule *Rule, s *Sample) {
 	if len(s.unseenParts) > 0 {
-		c.Note(fmt.Sprintf("none of the newest records of %s has %s, so compare= finds no conflict there", s.Topic, printable(strings.Join(s.unseenParts, " or "))),
+		c.Note(fmt.Sprintf("none of the newest records of %s has %s, so compare= finds no conflict there", s.Topic, printable.Text(strings.Join(s.unseenParts, " or "))),
 			"correct the name in compare=; if only a few messages have that part, all is well")
 	}
 	if s.uncompared > 0 {
 		c.Note(fmt.Sprintf("enforce would leave out %d of the newest %d records of %s as repeats: they have the %s and the %s of an earlier one, but differ in %s",
-			s.uncompared, s.Records, s.Topic, printable(rule.Identity.String()), printable(rule.Compare.String()), fields.Some(s.ignoredIn)),
+			s.uncompared, s.Records, s.Topic, printable.Text(rule.Identity.String()), printable.Text(rule.Compare.String()), fields.Some(s.ignoredIn)),
 			"if they are messages of their own, correct the rule, and add these parts to compare=")
 	}
 }

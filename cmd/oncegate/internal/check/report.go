@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // Report is what `oncegate check kafka --json` prints. docs/commands.md lists its fields.
@@ -207,7 +209,7 @@ func (r *Report) String() string {
 }
 
 func (r *RuleReport) print(w *tabwriter.Writer) {
-	fmt.Fprintf(w, "\nRule: %s\n", printable(r.Rule))
+	fmt.Fprintf(w, "\nRule: %s\n", printable.Text(r.Rule))
 	for _, s := range r.Samples {
 		var lines []string
 		if s.Records > 0 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -68,7 +69,7 @@ func (r *Running) Serve(admin http.Handler) http.Handler {
 			return
 		}
 		for i := range problems {
-			problems[i] = printable(strings.ReplaceAll(problems[i], "\n", "; "))
+			problems[i] = printable.Text(strings.ReplaceAll(problems[i], "\n", "; "))
 		}
 		http.Error(w, strings.Join(problems, "\n"), http.StatusServiceUnavailable)
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/sorting"
 )
 
@@ -85,7 +86,7 @@ func (t *tally) add(ctx context.Context, r *identity.Record, transactional bool)
 }
 
 func (t *tally) addLacking(ctx context.Context, r *identity.Record, lack identity.Lack) {
-	t.lacks[printable(lack.String())]++
+	t.lacks[printable.Text(lack.String())]++
 	if t.WithID > 0 {
 		return
 	}
@@ -150,7 +151,7 @@ func (t *tally) enforce() {
 	}
 	t.DifferIn = t.DifferIn[:min(len(t.DifferIn), maxNames)]
 	if t.compare == nil && t.Different == 0 && t.otherContent > 0 {
-		t.Compare = printable(t.table.Steady(t.id.Parts(), found))
+		t.Compare = printable.Text(t.table.Steady(t.id.Parts(), found))
 	}
 }
 
@@ -186,7 +187,7 @@ func (t *tally) sample() Sample {
 	}
 	if s.WithID == 0 {
 		for _, part := range t.names.Parts() {
-			s.Names = append(s.Names, printable(part))
+			s.Names = append(s.Names, printable.Text(part))
 		}
 	}
 	return s

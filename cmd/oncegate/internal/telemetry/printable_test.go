@@ -1,7 +1,6 @@
 package telemetry
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 
@@ -26,22 +25,5 @@ func TestNamesOfClientsControlNoTerminal(t *testing.T) {
 	}
 	if _, text := r.get("/metrics"); hasUnprintable(text) {
 		t.Error("/metrics has unprintable characters")
-	}
-}
-
-func TestPrintableLines(t *testing.T) {
-	t.Parallel()
-	var out strings.Builder
-	if err := json.NewEncoder(PrintableLines(&out)).Encode(oddName); err != nil {
-		t.Fatal(err)
-	}
-	var back string
-	if err := json.Unmarshal([]byte(out.String()), &back); err != nil || back != oddName || hasUnprintable(out.String()) {
-		t.Errorf("%q is read as %q: %v", out.String(), back, err)
-	}
-	out.Reset()
-	PrintableLines(&out).Write([]byte("warn\ttopic a\nerror\x1b\x9b\n"))
-	if want := "warn\ttopic a\\u000aerror\\u001b\ufffd\n"; out.String() != want {
-		t.Errorf("%q, want %q", out.String(), want)
 	}
 }

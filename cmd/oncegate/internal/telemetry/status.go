@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
+	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/proxy"
 )
 
@@ -190,7 +191,7 @@ func (s *status) state(q producerQuery) *State {
 
 func (s *status) serveState(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(PrintableLines(w)).Encode(s.state(parseQuery(r.URL.Query())))
+	json.NewEncoder(printable.Lines(w)).Encode(s.state(parseQuery(r.URL.Query())))
 }
 
 // stream sends the state every two seconds, until the client disconnects or reads too slowly.
@@ -215,7 +216,7 @@ func (s *status) stream(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		conn.SetWriteDeadline(time.Now().Add(readWithin))
-		event := slices.Concat([]byte("data: "), escaped(text), []byte("\n\n"))
+		event := slices.Concat([]byte("data: "), printable.Line(text), []byte("\n\n"))
 		if _, err := w.Write(event); err != nil {
 			return
 		}
