@@ -201,7 +201,6 @@ func namedStreams() []regression {
 		{"a retry after a kill, from a compacted slot in the journal", drawHidden(53)},
 		{"a user without READ writes nothing that it would have to read back", drawHidden(184)},
 		{"a value after a tombstone is claimed, and the store's answer is lost", drawFaults(78)},
-		{"a retry with a login finds its slot compacted", drawElections(62)},
 		{"a login at the next leader, just before another election", drawElections(213)},
 		{"all leaders move while a client with a login retries", drawHints(294)},
 		{"nine partitions move, and each has its own requests", drawHints(215)},
@@ -234,6 +233,12 @@ func TestCompactionDuringARecovery(t *testing.T) {
 	p := drawElections(25)
 	skipIfLong(t, p)
 	check(t, p, options{mayBeSlow: true})
+}
+
+// A retry with ids finds its slot compacted. Its offsets are known all the same, so no value is stored again after a tombstone.
+func TestCompactedSlotKeepsItsOffsets(t *testing.T) {
+	p := drawElections(62)
+	check(t, p, options{mayBeSlow: missesGoals(p)})
 }
 
 // Oncegate is killed while a batch is on its way for seconds. The user lacks READ, so the retry is stored again. The
