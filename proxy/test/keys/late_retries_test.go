@@ -87,7 +87,7 @@ func TestKeysAfterAPause(t *testing.T) {
 	Expect(t, "where a search begins", claimOf(r, t).Slot.From, 7)
 }
 
-// Compaction has removed the first record of a slot. The other one counts as stored.
+// Compaction has removed the first record of a slot. The other one counts as stored, at its true offset.
 func TestKeysInACompactedSlot(t *testing.T) {
 	t.Parallel()
 	r, doubt := newDoubtingRig(t)
@@ -102,7 +102,7 @@ func TestKeysInACompactedSlot(t *testing.T) {
 		a.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: 2, RecordBatches: left}}}}
 		return a, nil, true
 	})
-	Expect(t, "retry", r.Insist(t, Plain(0, "b", Recent)), Answer{0, 0, -1})
+	Expect(t, "retry", r.Insist(t, Plain(0, "b", Recent)), Answer{0, 0, 1})
 	Expect(t, "log end", r.Direct(t).End(0), 2)
 }
 
