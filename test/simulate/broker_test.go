@@ -301,7 +301,10 @@ func (b *broker) produce(c *conn, h *wire.RequestHeader, req *kmsg.ProduceReques
 		strike = w.moment(appended, where{conn: c, broker: b, client: client})
 		if strike.code != 0 {
 			for _, one := range pending {
-				one.answer.ErrorCode, one.answer.BaseOffset = strike.code, -1
+				one.answer.ErrorCode = strike.code
+				if strike.code != codeNotLeader { // only its offset is relied on
+					one.answer.BaseOffset = -1
+				}
 			}
 		}
 		w.after(w.halfOfWork(req, c.name, 3, c.sent[fromProxy])+strike.delay, func() {

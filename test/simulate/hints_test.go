@@ -85,3 +85,15 @@ func TestJoinedSlotIsReadOnce(t *testing.T) {
 		t.Errorf("the log was read %d times\n%v%s", w.fetches, p, w.report())
 	}
 }
+
+// kafkajs sends newer values while it waits to retry. A batch that the former leader has refused must not be stored
+// ahead of them, since its retry would then be a duplicate.
+func TestRefusedBatchIsNotStoredUnasked(t *testing.T) {
+	p := streamsOver(noKeys, 1, setting{kafka: 70 * time.Millisecond, logins: true, listsRights: true, writeOnly: true})
+	c := kafkajs
+	c.rate, c.keys, c.lasts, c.sendsPast = 50, 2, p.warmUp()+2*time.Second, 600*time.Millisecond
+	p.streams, p.faults = []streamPlan{c}, []fault{{moment: taken, from: p.warmUp(), action: elect}}
+	if w := check(t, p, options{}); w.book.overtaken == 0 {
+		t.Error("no retry came after a newer value, so the plan shows nothing")
+	}
+}

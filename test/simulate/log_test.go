@@ -176,7 +176,7 @@ func (p *partition) move(to int32) {
 	p.leaderEpoch++
 	p.of.mu.Unlock()
 	for _, one := range p.waiting {
-		one.answer.ErrorCode, one.answer.BaseOffset = codeNotLeader, -1
+		one.answer.ErrorCode = codeNotLeader
 	}
 	p.waiting = nil
 }

@@ -220,10 +220,18 @@ func (s *stream) encode(batch []*message) []byte {
 	return encodeRecords(header, all)
 }
 
-// retry puts a batch back into its partition's queue.
+// retry sends a batch again after its backoff.
 func (s *stream) retry(batch []*message) {
+	if s.plan.sendsPast > 0 {
+		s.w.after(s.plan.sendsPast, func() { s.requeue(batch, s.w.now()) })
+		return
+	}
+	s.requeue(batch, s.w.now()+min(retryBackoff<<min(len(batch[0].tries)-1, 4), maxRetryBackoff))
+}
+
+// requeue puts a batch back into its partition's queue.
+func (s *stream) requeue(batch []*message, due time.Duration) {
 	p := batch[0].part
-	due := s.w.now() + min(retryBackoff<<min(len(batch[0].tries)-1, 4), maxRetryBackoff)
 	for _, m := range batch {
 		m.due = due
 	}

@@ -50,6 +50,7 @@ type streamPlan struct {
 	compressed int           // percentage of the batches; librdkafka compresses only those that get smaller
 	batchSize  int           // in bytes; 0: maxBatchBytes
 	sending    time.Duration // how long it is busy with each request
+	sendsPast  time.Duration // its backoff, if newer messages don't wait for a retry
 }
 
 // The producers, with their defaults.

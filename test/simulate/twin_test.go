@@ -23,7 +23,7 @@ func judge(t *testing.T, p plan, o options) *world {
 		w.compareSteady(w.twin(t, p, options{direct: true}))
 	case p.onlyElections():
 		twin := w.twin(t, p, options{direct: true})
-		w.compareOrder(twin)
+		w.compareRetries(twin)
 		if !o.mayBeSlow {
 			w.compareElections(twin)
 		}
@@ -66,8 +66,11 @@ func (w *world) compareElections(twin *world) {
 	}
 }
 
-// compareOrder checks that the retries of clients change the order no more often than with Kafka alone.
-func (w *world) compareOrder(twin *world) {
+// compareRetries checks that the retries of clients cause no more duplicates and disorder than with Kafka alone.
+func (w *world) compareRetries(twin *world) {
+	if w.sum.duplicates > twin.sum.duplicates {
+		w.violate("doubled: retries have caused %d duplicates; with Kafka alone, %d", w.sum.duplicates, twin.sum.duplicates)
+	}
 	if w.book.overtaken > twin.book.overtaken {
 		w.violate("overtaken: retries have put %d messages behind a newer one with their key; with Kafka alone, %d", w.book.overtaken, twin.book.overtaken)
 	}

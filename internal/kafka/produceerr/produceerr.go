@@ -102,6 +102,13 @@ func Of(resp Response) Meaning {
 	return m
 }
 
+// IsTurnedAway reports whether a former leader has refused a write before appending it. Kafka answers with the offset
+// −1 only then. Other brokers leave the field unset.
+func (resp Response) IsTurnedAway() bool {
+	cause, _ := causeOf(resp.Code)
+	return cause == NotLeader && resp.Offset == -1
+}
+
 // OfCode returns the meaning of a code for the first write into a fresh slot.
 func OfCode(code int16) Meaning { return Of(Response{Code: code, Offset: -1}) }
 

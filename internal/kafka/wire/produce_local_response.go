@@ -13,6 +13,16 @@ type PartitionResponse struct {
 	Details        *Details // nil for none
 }
 
+// LacksReplicas reports whether the error says that too few replicas are in sync.
+func (a *PartitionResponse) LacksReplicas() bool {
+	return a.ErrorCode == NotEnoughReplicas || a.ErrorCode == NotEnoughReplicasAfterAppend
+}
+
+// NamesLeader reports whether the error names the partition's next leader (KIP-951).
+func (a *PartitionResponse) NamesLeader() bool {
+	return a.ErrorCode == NotLeaderOrFollower && a.Details != nil && a.Details.Brokers != nil
+}
+
 // unanswered is used for a partition that the broker has not answered. Nobody knows whether its batch is
 // stored, and REQUEST_TIMED_OUT means exactly that: a broker sends it if it has appended a batch but
 // doesn't know whether the replicas have it. After it, every client sends the same batch again.

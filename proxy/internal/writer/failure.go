@@ -20,7 +20,7 @@ type failure struct {
 func (s *Set) noteFailure(w *Writer, a wire.PartitionResponse, request int) {
 	if w.failure == nil {
 		w.failure = &failure{response: a, request: request, arrived: s.conn.Mark()}
-		if a.Details != nil && a.Details.Brokers != nil {
+		if a.NamesLeader() {
 			w.failure.until = s.cfg.Clock.Now() + w.core.RoundTrip()
 		}
 	}

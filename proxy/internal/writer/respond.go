@@ -118,7 +118,7 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 		w.job.coverDoubt(&r)
 		a = r.Rest
 	}
-	lacksReplicas := a.ErrorCode == wire.NotEnoughReplicas || a.ErrorCode == wire.NotEnoughReplicasAfterAppend
+	lacksReplicas := a.LacksReplicas()
 	w.lacksReplicas = lacksReplicas || w.lowersAcks && !w.isBare()
 	cause := produceerr.OfCode(a.ErrorCode).Cause
 	refusesStamps := cause == produceerr.UserStamps || cause == produceerr.TopicStamps

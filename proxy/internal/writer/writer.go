@@ -302,7 +302,7 @@ func (s *Set) Add(w *Writer, p *Part) {
 	}
 	w.core.Add(s.describe(part))
 	s.allowRetries(w)
-	if failure := s.failureOf(w); failure != nil {
+	if failure := s.failureOf(w); failure != nil && (s.closed || w.core.InFlight() == 0) { // otherwise it fails with the last response
 		s.fail(w, *failure)
 		return
 	}

@@ -101,11 +101,24 @@ func TestBatchInDoubtOfADeletedTopic(t *testing.T) {
 	r, _ := PassingRig(t)
 	alice, root := r.As(t, "alice", "apple"), r.Direct(t).As("root", "cherry")
 	req := ProduceRequest(9, 1, Plain(0, "ab", 7))
-	r.FailNext(nil, wire.NotLeaderOrFollower, false)
+	r.LoseNextAppend()
 	Expect(t, "first attempt", alice.Produce(req)[0].Code, wire.NotLeaderOrFollower)
 	remakeTopic(t, root)
 	Expect(t, "retry", alice.Produce(req), []Answer{{0, 0, 0}})
 	Expect(t, "log end", root.End(0), 2)
+}
+
+// A former leader's error leaves a value in doubt, and the client sends a newer one before it retries. As with Kafka alone,
+// the old value is stored once.
+func TestValueInDoubtWaitsForItsRetry(t *testing.T) {
+	t.Parallel()
+	r, _ := PassingRig(t)
+	alice := r.As(t, "alice", "apple")
+	older, newer := Valued{Words: "a=1"}.Request(9, -1), Valued{Words: "a=2"}.Request(9, -1)
+	r.LoseNextAppend()
+	Expect(t, "first attempt", alice.Produce(older)[0].Code, wire.NotLeaderOrFollower)
+	Expect(t, "newer value", alice.Produce(newer), []Answer{{0, 0, 0}})
+	Expect(t, "retry", alice.Produce(older), []Answer{{0, 0, 1}})
 }
 
 func remakeTopic(t *testing.T, root *Client) {

@@ -178,6 +178,16 @@ func (r *Rig) FailNext(l *LyingRig, code int16, stored bool) {
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, code), nil, true })
 }
 
+// LoseNextAppend makes the broker answer the next batch like a leader that has appended it, and was then replaced by one
+// that lacks it.
+func (r *Rig) LoseNextAppend() {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		resp := Refusal(req, wire.NotLeaderOrFollower).(*kmsg.ProduceResponse)
+		resp.Topics[0].Partitions[0].BaseOffset = 1
+		return resp, nil, true
+	})
+}
+
 // ErrorInstead returns an answer to Produce version 9 with an error for partition 0. It takes
 // the header from answer.
 func ErrorInstead(answer []byte, code int16) []byte {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/conn/relay/pacing"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
@@ -20,7 +19,7 @@ type pacer struct {
 // namesLeader reports whether the writer has failed a batch under a rule with an error that names the next leader. The
 // session's mu is held.
 func namesLeader(b *step.Batch) bool {
-	return b.Rule != nil && b.IsDone && b.Response.ErrorCode == wire.NotLeaderOrFollower && b.Response.Details != nil && b.Response.Details.Brokers != nil
+	return b.Rule != nil && b.IsDone && b.Response.NamesLeader()
 }
 
 // noteErrors tells the pacer of the errors in the response that is buffered next; mu and the session's mu are held.

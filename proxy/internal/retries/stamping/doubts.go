@@ -2,7 +2,6 @@ package stamping
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/internal/sorting"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
@@ -44,26 +42,11 @@ type chain struct {
 	parts []doubt
 	since time.Time
 	from  *writer.Set // the connection that has left them
-	failure
+	// showsTopic is set if their last error has shown that the topic exists.
+	showsTopic bool
 }
 
-// failure is what the last error for a chain has said. The zero value stands for no response.
-type failure struct {
-	lacksReplicas bool
-	namesLeader   bool
-	leader        int32
-}
-
-func failureOf(a *wire.PartitionResponse) (f failure) {
-	f.lacksReplicas = a.ErrorCode == wire.NotEnoughReplicas || a.ErrorCode == wire.NotEnoughReplicasAfterAppend
-	if d := a.Details; d != nil && d.Brokers != nil && d.Partition != nil && d.Partition.CurrentLeader.LeaderID >= 0 {
-		f.namesLeader, f.leader = true, d.Partition.CurrentLeader.LeaderID
-	}
-	return f
-}
-
-// showsTopic reports whether the error shows that the topic exists.
-func (f failure) showsTopic() bool { return f.lacksReplicas || f.namesLeader }
+func showsTopic(a *wire.PartitionResponse) bool { return a.LacksReplicas() || a.NamesLeader() }
 
 func (c chain) copies() []*stamp.Copy {
 	all := make([]*stamp.Copy, len(c.parts))
@@ -78,10 +61,15 @@ type doubt struct {
 	copy     *stamp.Copy
 	batch    []byte // with its stamp
 	location receipts.Location
+	isAtRest bool // former leaders have answered all attempts, so none can still store it
 }
 
 func doubtOf(part *writer.Part, c *stamp.Copy) doubt {
-	return doubt{c, bytes.Clone(part.Batch), receipts.Location{Before: part.Before, Near: part.Near}}
+	return doubt{c, bytes.Clone(part.Batch), receipts.Location{Before: part.Before, Near: part.Near}, isAtRest(part)}
+}
+
+func isAtRest(part *writer.Part) bool {
+	return part.Response.ErrorCode == wire.NotLeaderOrFollower && !part.Lost
 }
 
 // part returns the part that finishes d.
@@ -143,7 +131,7 @@ func (d *Doubts) remove(e *placeInDoubt) (c chain) {
 
 // keep appends a part to the chain of a place. until is for the connection's holder, which keeps others from taking
 // half a chain. If there is no room, the chain is dropped. Retries then go into its slots.
-func (d *Doubts) keep(at stamp.Place, part doubt, why failure, since time.Time, from *writer.Set, until uint64) {
+func (d *Doubts) keep(at stamp.Place, part doubt, showsTopic bool, since time.Time, from *writer.Set, until uint64) {
 	d.change(at, func(e *placeInDoubt) {
 		h := e.holderOf(from)
 		h.until, h.hasChain = max(h.until, until), true
@@ -157,22 +145,8 @@ func (d *Doubts) keep(at stamp.Place, part doubt, why failure, since time.Time, 
 		if len(e.parts) == 0 {
 			e.since, e.from = since, from
 		}
-		e.parts, e.failure = append(e.parts, part), why
+		e.parts, e.showsTopic = append(e.parts, part), showsTopic
 		d.bytes += int64(len(part.batch))
-	})
-}
-
-// redirectedTo returns the places of a client's chains whose errors have named a broker as the next leader, since some time.
-func (d *Doubts) redirectedTo(node int32, client string, since time.Time) (all []stamp.Place) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for at, e := range d.byPlace {
-		if at.Client == client && e.namesLeader && e.leader == node && e.since.After(since) {
-			all = append(all, at)
-		}
-	}
-	return sorting.Sorted(slices.Values(all), func(a, b stamp.Place) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 }
 

@@ -32,7 +32,7 @@ type finishedChains struct {
 // p's partitions. A batch gets an error if its chain does.
 func (s *Step) finishDoubts(p *step.Request) error {
 	var finishing []int
-	var hasMoved, isRetrying bool // a chain comes from another connection; and p is its retry
+	hasMoved := false // a chain comes from another connection
 	s.conn.Lock()
 	s.lastChain.unsure, s.lastChain.found = s.cfg.Receipts.StillOpen(s.lastChain.unsure), nil
 	maps.DeleteFunc(s.lastChain.logStarts, func(at stamp.Place, _ int64) bool { return !s.cfg.Receipts.MayHaveRetries(at) })
@@ -51,16 +51,12 @@ func (s *Step) finishDoubts(p *step.Request) error {
 			continue
 		}
 		mayFinish := s.mayFinish(c, isRetry) && !s.isForOldTopic(c, at, i)
-		isRetrying = isRetrying || mayFinish && c.from != s.set && isRetry()
 		if s.finish(at, s.taken[i], c, mayFinish) {
 			finishing, hasMoved = append(finishing, i), hasMoved || c.from != s.set
 		}
 	}
 	if finishing == nil {
 		return nil
-	}
-	if isRetrying {
-		s.finishRedirected(p)
 	}
 	if hasMoved && s.client.SASLPassthrough.Load() {
 		// Its writers don't wait for a leader. So the questions about its retries can share the chains' round trip.
@@ -133,37 +129,17 @@ func (s *Step) finish(at stamp.Place, w *writer.Writer, c chain, mayFinish bool)
 	return isFinishing
 }
 
-// redirectedFor is how long after its error a chain is finished together with another one.
-const redirectedFor = time.Second
-
-// finishRedirected is called when the client retries a chain at this broker. It also finishes the other chains whose errors
-// have just named this broker. Some clients send a request for each partition, and each would wait for a round trip of its own.
-func (s *Step) finishRedirected(p *step.Request) {
-	always := func() bool { return true }
-	for _, at := range s.cfg.Doubts.redirectedTo(s.client.Endpoint.Node, s.client.Digest(), time.Now().Add(-redirectedFor)) {
-		if !s.ask.IsConfirmed(at.Topic) || s.cfg.Receipts.PendingChange(at) != nil || s.mustWaitForHolders(at, always) {
-			continue
-		}
-		topic := s.client.Topics.Describe([]byte(s.client.Topics.NameOf(at.Topic)), [16]byte{})
-		to := writer.Target{Partition: topics.Partition{Topic: at.Topic, Index: at.Partition}, Name: topic.Name, TopicID: topic.ID, Version: p.Version}
-		if !s.client.Topics.InUse(at.Topic) {
-			continue
-		}
-		w := s.set.Open(to, s.handlesVersion)
-		if s.set.Failure(w) != nil {
-			continue
-		}
-		if c, _ := s.takeChain(at); len(c.parts) > 0 {
-			s.finish(at, w, c, true)
-		}
-	}
-}
-
 // mayFinish reports whether a chain may be sent ahead of the client's next batch. A client on another machine may have
 // been at another Oncegate meanwhile, unless it is still connected, or retries here.
+//
+// A single part that is at rest is left to its retry, which can fill the slot by itself. If it went ahead of a newer
+// value of its record key, the retry would be stored as a duplicate.
 func (s *Step) mayFinish(c chain, isRetry func() bool) bool {
-	if time.Since(c.since) > s.cfg.Doubts.MaxAge {
+	switch {
+	case time.Since(c.since) > s.cfg.Doubts.MaxAge:
 		return false
+	case len(c.parts) == 1 && c.parts[0].isAtRest:
+		return isRetry()
 	}
 	return s.client.Host == peer.Loopback || c.from == s.set || isRetry()
 }
@@ -172,7 +148,7 @@ func (s *Step) mayFinish(c chain, isRetry func() bool) bool {
 // the chain, and then its retries too.
 func (s *Step) isForOldTopic(c chain, at stamp.Place, i int) bool {
 	part := &s.view.Partitions[i]
-	return !c.showsTopic() && s.ask.Reconfirm(part) == nil && s.client.Topics.Known(part.Topic, part.TopicID) != at.Topic
+	return !c.showsTopic && s.ask.Reconfirm(part) == nil && s.client.Topics.Known(part.Topic, part.TopicID) != at.Topic
 }
 
 // looksLikeRetry reports whether a record of batch i is equal to one of an open copy. It changes nothing.
@@ -237,7 +213,7 @@ func (s *Step) holdOpen(w *writer.Writer) {
 // keepDoubt adds a part to its chain.
 func (s *Step) keepDoubt(at stamp.Place, d doubt, failed *writer.Part, since time.Time) {
 	until := s.set.BacklogIn(topics.Partition{Topic: at.Topic, Index: at.Partition}).Added
-	s.cfg.Doubts.keep(at, d, failureOf(&failed.Response), since, s.set, until)
+	s.cfg.Doubts.keep(at, d, showsTopic(&failed.Response), since, s.set, until)
 	s.cfg.Doubts.mu.Lock()
 	defer s.cfg.Doubts.mu.Unlock()
 	s.noteHeld(at)
@@ -255,6 +231,7 @@ func (s *Step) noteHeld(at stamp.Place) {
 func (s *Step) finished(at stamp.Place, d doubt, since time.Time, part *writer.Part) {
 	defer s.cfg.Receipts.EndFinish(at)
 	if part.Together {
+		d.isAtRest = d.isAtRest && isAtRest(part)
 		s.keepDoubt(at, d, part, since)
 		return
 	}

@@ -81,7 +81,7 @@ func sendLeft(ctx context.Context, cfg *Config, set *writer.Set, at stamp.Place,
 const recoveryVersion = 7
 
 func doubtLeft(left receipts.Left) doubt {
-	return doubt{left.Copy, bytes.Clone(left.Batch), receipts.Location{Before: left.Position.Before(), Near: step.UnknownOffset}}
+	return doubt{copy: left.Copy, batch: bytes.Clone(left.Batch), location: receipts.Location{Before: left.Position.Before(), Near: step.UnknownOffset}}
 }
 
 // keepLeft opens the copies of one client and partition. Until then, that client's batches wait.
@@ -89,7 +89,7 @@ func keepLeft(cfg *Config, set *writer.Set, at stamp.Place, all []receipts.Unrea
 	for _, u := range all {
 		left := receipts.LeftOf(u)
 		if left.Position != journal.Alone && cfg.Receipts.MayFinish(left.Copy) {
-			cfg.Doubts.keep(at, doubtLeft(left), failure{}, left.SentAt, set, 0)
+			cfg.Doubts.keep(at, doubtLeft(left), false, left.SentAt, set, 0)
 		}
 	}
 	cfg.Doubts.release(at, set, 0)

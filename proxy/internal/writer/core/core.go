@@ -12,6 +12,7 @@
 //   - A first batch goes alone, since a broker without state accepts any sequence number.
 //   - Only its own success, or the log, proves that a batch is stored.
 //   - After an error, nothing is sent until all batches in flight have their responses. Then the oldest one decides.
+//     Only if the client has to follow the leader by itself, it gets each error as it comes.
 //   - If a batch is written under a new epoch, so are all after it.
 //   - If the client gets a retriable error, all its parts get it.
 //
@@ -154,6 +155,9 @@ type Writer[T, R any] struct {
 	held         int // how many parts the filter has; only its batch comes before them
 	heldAt       int64
 	lingersUntil int64
+
+	// told is an error that the client has got for some parts. The others get it when their outcomes are known.
+	told *Response[R]
 
 	isCrowded  bool // the client has had more parts unanswered than can be in flight
 	searching  bool

@@ -57,7 +57,7 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 	}
 	parts := w.parts.all()[at:]
 	if next < len(w.batches) {
-		if flying > 0 && !w.mayFollow(w.batches[next].Stamp, w.batches[next].Origin, now) {
+		if flying > 0 && !w.mayFollow(w.batches[next].Stamp, now) {
 			return Plan[T]{}
 		}
 		return Plan[T]{Parts: parts[:w.batches[next].Parts], Again: true, batch: next}
@@ -65,7 +65,7 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 	if len(parts) == 0 || len(w.batches) == MaxInFlight || parts[0].Origin == Filtered || parts[0].Origin == Fresh && !w.usable {
 		return Plan[T]{}
 	}
-	if len(w.batches) > 0 && (parts[0].Origin != w.batches[0].Origin || !w.mayFollow(w.stampOf(&parts[0]), parts[0].Origin, now)) {
+	if len(w.batches) > 0 && (parts[0].Origin != w.batches[0].Origin || !w.mayFollow(w.stampOf(&parts[0]), now)) {
 		return Plan[T]{}
 	}
 	if parts[0].Origin != Fresh {
@@ -95,12 +95,8 @@ func (w *Writer[T, R]) stampOf(p *Part[T]) Stamp {
 
 // mayFollow reports whether a batch may be sent while others are in flight. The leader must surely have the
 // producer's state. Otherwise it could store this batch after refusing an earlier one.
-//
-// Inherited batches have been in flight together, so the former leader had that state, and the replicas with it. A writer
-// without Retries relies on that. Its client has waited for an error already, and gets the next one for all parts.
-func (w *Writer[T, R]) mayFollow(s Stamp, origin Origin, now int64) bool {
-	hasState := s.sameEpoch(w.trusted) && now < w.trustedUntil || origin == Inherited && !w.Retries
-	if w.Serial || !hasState || w.IsOverdue(now) {
+func (w *Writer[T, R]) mayFollow(s Stamp, now int64) bool {
+	if w.Serial || !s.sameEpoch(w.trusted) || now >= w.trustedUntil || w.IsOverdue(now) {
 		return false
 	}
 	for i := range w.batches {

@@ -63,7 +63,7 @@ func (w *Writer[T, R]) Respond(t Ticket, r Response[R], now int64) (seekLeader b
 		b.progress, b.response.Offset = stored, m.Offset
 		w.noteSuccess(b, now)
 	case produceerr.Unknown:
-		b.inDoubt = true
+		b.inDoubt = b.inDoubt || !b.isTurnedAway()
 		fallthrough
 	default:
 		seekLeader = w.willRetry(&r) && !slices.ContainsFunc(w.batches, func(other batch[R]) bool {
@@ -85,6 +85,12 @@ func (b *batch[R]) meaning() produceerr.Meaning {
 		r.Slot = produceerr.Mixed
 	}
 	return produceerr.Of(r)
+}
+
+// isTurnedAway reports whether the last attempt for one of the writer's own stamps came after the leader had moved.
+func (b *batch[R]) isTurnedAway() bool {
+	r := produceerr.Response{Code: b.response.Code, Offset: b.response.Offset}
+	return b.Origin == Fresh && !b.response.Lost && r.IsTurnedAway()
 }
 
 func (w *Writer[T, R]) willRetry(r *Response[R]) bool {
@@ -109,27 +115,31 @@ func (w *Writer[T, R]) noteSuccess(b *batch[R], now int64) {
 func (w *Writer[T, R]) settle() {
 	for len(w.batches) > 0 {
 		switch b := &w.batches[0]; {
+		case b.progress == inFlight || w.searching:
+			return
+		case w.told != nil && w.InFlight() == 0:
+			w.Fail(*w.told)
+		case w.told != nil:
+			w.failOldest(*w.told)
 		case b.progress == stored:
 			w.failing, w.refusedIDs = false, 0
 			w.answerOldest(Stored)
-		case b.progress != failed || w.searching || w.InFlight() > 0 && !w.failsAtOnce(b):
-			return
-		default:
+		case b.progress == failed && w.InFlight() == 0:
 			w.decide(b)
+		case b.progress == failed && !w.Retries && b.meaning().Cause == produceerr.NotLeader:
+			// The client has to follow the leader. The later it learns that, the more it sends to the former one.
+			told := b.response
+			w.told = &told
+		default:
+			return
 		}
 	}
-}
-
-// failsAtOnce reports whether the oldest batch's error need not wait for the responses to the others. If the writer can't
-// follow a leader that has moved, all are in doubt anyway.
-func (w *Writer[T, R]) failsAtOnce(b *batch[R]) bool {
-	return !w.Retries && b.meaning().Cause == produceerr.NotLeader
 }
 
 // maxRefusedIDs is how many producer ids in a row the brokers may refuse before the client gets an error.
 const maxRefusedIDs = 3
 
-// decide handles the oldest batch, which has failed. Nothing is in flight, unless it failsAtOnce.
+// decide handles the oldest batch, which has failed. Nothing is in flight.
 func (w *Writer[T, R]) decide(b *batch[R]) {
 	m := b.meaning()
 	isRefusal := m.Cause == produceerr.Records || m.Cause == produceerr.Topic
@@ -265,29 +275,36 @@ func (w *Writer[T, R]) Fail(r Response[R]) {
 	if len(w.parts.all()) == 0 {
 		return
 	}
-	fail := func(parts []Part[T], o Outcome) {
-		for _, p := range parts {
-			outcome := o
-			if p.Origin == Inherited {
-				outcome = InDoubt
-			}
-			w.answers = append(w.answers, Answer[T, R]{Of: p.Of, Outcome: outcome, Response: r, Together: true})
-		}
-		w.parts.drop(len(parts))
-	}
-	for i := range w.batches {
-		b := &w.batches[i]
-		w.usable = w.usable && b.Origin != Fresh
-		fail(w.parts.all()[:b.Parts], b.outcome())
+	for len(w.batches) > 0 {
+		w.failOldest(r)
 	}
 	if w.held == 0 {
-		fail(w.parts.all(), NotStored)
+		w.failParts(w.parts.all(), NotStored, r)
 	} else if p := w.parts.all()[:1]; p[0].Origin == Claimed {
-		fail(p, NotStored)
+		w.failParts(p, NotStored, r)
 	}
-	clear(w.batches)
-	w.batches, w.stamped = w.batches[:0], 0
-	w.searching, w.failing, w.trustedUntil = false, true, 0
+	w.searching, w.failing, w.trustedUntil, w.told = false, true, 0, nil
+}
+
+// failOldest gives the parts of the oldest batch a retriable error, and removes it.
+func (w *Writer[T, R]) failOldest(r Response[R]) {
+	b := &w.batches[0]
+	w.usable, w.trustedUntil = w.usable && b.Origin != Fresh, 0
+	w.failParts(w.parts.all()[:b.Parts], b.outcome(), r)
+	w.stamped -= b.Parts
+	w.batches = slices.Delete(w.batches, 0, 1)
+}
+
+// failParts gives the oldest parts a retriable error, and removes them.
+func (w *Writer[T, R]) failParts(parts []Part[T], o Outcome, r Response[R]) {
+	for _, p := range parts {
+		outcome := o
+		if p.Origin == Inherited {
+			outcome = InDoubt
+		}
+		w.answers = append(w.answers, Answer[T, R]{Of: p.Of, Outcome: outcome, Response: r, Together: true})
+	}
+	w.parts.drop(len(parts))
 }
 
 // Searched is the result of a search that has not found a batch.

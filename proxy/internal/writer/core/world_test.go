@@ -141,7 +141,7 @@ func (w *world) key() string {
 	}
 	c := &w.w
 	put(w.faults, w.restarts, w.losses, w.kills, w.added, int(w.nextID), int(w.epoch), c.stamped, c.refusedIDs)
-	flags(w.mayDouble, c.usable, c.searching, c.failing, c.needsID, c.trustedUntil > 0)
+	flags(w.mayDouble, c.usable, c.searching, c.failing, c.needsID, c.trustedUntil > 0, c.told != nil)
 	flags(w.mayHaveFailed, w.filter.hasPut)
 	put(c.held, int(w.filter.result.Outcome), int(w.filter.result.Response.Code), len(w.filter.result.Response.Invalid))
 	stamp(w.filter.slot)
@@ -193,6 +193,11 @@ func (w *world) actions() (all []model.Action) {
 	mayFail := w.faults > 0 && len(w.requests) > 0
 	add(mayFail, true, "NOT_LEADER_OR_FOLLOWER before the append", func() { w.faults--; w.handle(codeNotLeader, false) })
 	add(mayFail, true, "NOT_LEADER_OR_FOLLOWER after the append", func() { w.faults--; w.handle(codeNotLeader, true) })
+	add(mayFail, true, "NOT_LEADER_OR_FOLLOWER after an append that the next leader lacks", func() {
+		w.faults--
+		w.handle(codeNotLeader, false)
+		w.replies[len(w.replies)-1].Offset = int64(len(w.records()))
+	})
 	add(mayFail, true, "NOT_ENOUGH_REPLICAS", func() { w.faults--; w.handle(codeTooFew, false) })
 	add(w.faults > 0 && len(w.requests)+len(w.replies) > 0, true, "the connection breaks", func() { w.faults--; w.cut() })
 	add(len(w.strays) > 0, true, "a request of an old connection arrives", func() { w.append(w.strays[0]); w.strays = w.strays[1:] })
@@ -258,7 +263,7 @@ func (w *world) handle(code int16, appends bool) {
 		r = w.append(x)
 	}
 	if code != 0 && r.Code == 0 {
-		r = response{Code: code, Offset: -1}
+		r.Code = code // after an append, the offset stays
 	}
 	w.requests, w.replies = w.requests[1:], append(w.replies, reply{x.ticket, r})
 }
