@@ -76,8 +76,8 @@
 //   - slow: without faults, messages wait at most two round trips to Kafka and two to the store longer,
 //     plus a fifth. Through elections and rolling restarts, the longest wait is at most doubled. The first
 //     messages for many partitions wait at most twice as long as without a rule.
-//   - doubled, overtaken, old: through elections, the clients' own retries cause no more duplicates, and
-//     change the order and the last values no more often.
+//   - doubled, overtaken, old: through elections, the clients' own retries cause no more duplicates
+//     without a rule, and change the order and the last values no more often.
 //   - bytes: the answers to the proxy's questions grow linearly with the number of partitions.
 //
 // # Limits
