@@ -67,7 +67,7 @@ func (w *world) compareElections(twin *world) {
 }
 
 // compareRetries checks that the retries of clients cause no more duplicates and disorder than with Kafka alone.
-// Under a rule, duplicates are not compared: all tombstones of a joined batch in doubt are stored again.
+// Under a rule, duplicates are not compared: a client that logs in itself and sends tombstones can have more of them.
 func (w *world) compareRetries(twin *world) {
 	if w.plan.keys.place == noKeys && w.sum.duplicates > twin.sum.duplicates {
 		w.violate("doubled: retries have caused %d duplicates; with Kafka alone, %d", w.sum.duplicates, twin.sum.duplicates)
