@@ -18,6 +18,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/test/audited"
+	"github.com/oncegate/oncegate/test/batches"
 )
 
 func TestMain(m *testing.M) { os.Exit(audited.Main(m)) }
@@ -123,20 +124,21 @@ func TestTopicSelection(t *testing.T) {
 func TestRangeInsideBatch(t *testing.T) {
 	cluster, client := audited.Cluster(t)
 	audited.CreateTopic(t, client, "t", 1, nil)
-	writer := audited.Client(t, cluster, kgo.ManualFlushing()) // all in one batch
+	var all []*kgo.Record
 	for i := range 10 {
-		writer.Produce(audited.Context(t), &kgo.Record{Topic: "t", Value: []byte{byte(i)}}, nil)
+		all = append(all, &kgo.Record{Topic: "t", Value: []byte{byte(i)}})
 	}
-	if err := writer.Flush(audited.Context(t)); err != nil {
+	newClient := func(opts ...kgo.Opt) *kgo.Client { return audited.Client(t, cluster, opts...) }
+	if err := batches.Send(audited.Context(t), newClient, all...); err != nil {
 		t.Fatal(err)
 	}
 	topic := audited.Open(t, client, "t", audit.Selection{From: 4, To: 7})
-	var batches, records int
+	var count, records int
 	for b, err := range topic.Batches(audited.Context(t)) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		batches++
+		count++
 		if b.BaseOffset != 0 || b.LastOffset != 9 || b.BaseSequence != 0 || b.LastSequence != 9 {
 			t.Errorf("the batch is %+v", b)
 		}
@@ -147,8 +149,8 @@ func TestRangeInsideBatch(t *testing.T) {
 			}
 		}
 	}
-	if batches != 1 || records != 3 {
-		t.Errorf("%d batches, %d records", batches, records)
+	if count != 1 || records != 3 {
+		t.Errorf("%d batches, %d records", count, records)
 	}
 }
 

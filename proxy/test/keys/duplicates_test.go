@@ -372,13 +372,7 @@ func TestOtherContentInOneBatch(t *testing.T) {
 	for _, value := range []string{"a", "a", "b", "c"} {
 		all = append(all, &kgo.Record{Key: []byte("k"), Value: []byte(value), Headers: []kgo.RecordHeader{{Key: "id", Value: []byte("1")}}})
 	}
-	client := r.Client(t, kgo.ManualFlushing())
-	for _, record := range all {
-		client.Produce(t.Context(), record, nil)
-	}
-	if err := client.Flush(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	r.SendBatch(t, all...)
 	Expect(t, "left out", r.Stats().KeysLeftOut.Load(), 3)
 	Expect(t, "with other content", r.Stats().KeysChanged.Load(), 2)
 	r.Logged(t, "a client sends messages with a known id but other content")

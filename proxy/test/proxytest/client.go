@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -152,9 +153,7 @@ func CreateTopic(name string) *kmsg.CreateTopicsRequest {
 // given as its value, followed by further headers: "a try=2". The value "-" is a tombstone.
 func (r *Rig) Deliver(t *testing.T, all ...string) {
 	t.Helper()
-	client := r.Client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing())
-	defer client.Close()
-	var failed kgo.FirstErrPromise
+	var records []*kgo.Record
 	for _, text := range all {
 		words := strings.Fields(text + " id=1")
 		record := &kgo.Record{Key: []byte("k")}
@@ -165,10 +164,19 @@ func (r *Rig) Deliver(t *testing.T, all ...string) {
 			name, value, _ := strings.Cut(pair, "=")
 			record.Headers = append(record.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 		}
-		client.Produce(t.Context(), record, failed.Promise())
+		records = append(records, record)
 	}
-	if err := client.Flush(t.Context()); err != nil || failed.Err() != nil {
-		t.Fatal(err, failed.Err())
+	r.SendBatch(t, records...)
+}
+
+// SendBatch sends records to the first partition in one batch, with a new client.
+func (r *Rig) SendBatch(t *testing.T, records ...*kgo.Record) {
+	t.Helper()
+	newClient := func(opts ...kgo.Opt) *kgo.Client {
+		return r.Client(t, append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	}
+	if err := batches.Send(t.Context(), newClient, records...); err != nil {
+		t.Fatal(err)
 	}
 }
 
