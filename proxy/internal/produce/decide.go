@@ -153,11 +153,18 @@ func (s *Pipeline) confirmTopics(p *step.Request) error {
 		}
 	}
 	s.stamping.AskAhead(p, false)
-	missing, err := s.ask.ConfirmTopics()
+	missing, err := s.ask.ConfirmTopics(s.leaseAhead)
 	if missing && logsInItself {
 		s.stamping.RefuseRetries(p)
 	}
 	return err
+}
+
+// leaseAhead asks for a producer id, if the request will need one from its client's own login.
+func (s *Pipeline) leaseAhead() {
+	if s.client.SASLPassthrough.Load() && s.writers.LacksProducer(s.keying.HasRule(&s.view.Partitions[0])) {
+		s.ask.LeaseAhead()
+	}
 }
 
 // raiseAcks changes acks=1 to acks=all for batches that may be sent again, and acks=0 for those of the writer.

@@ -129,6 +129,17 @@ func (s *Set) NeedsProducer(w *Writer) bool {
 	return !isProven && !s.isValid(s.producer)
 }
 
+// LacksProducer reports whether neither the set nor a pool has a producer id from the login of the client's user.
+func (s *Set) LacksProducer(forSlots bool) bool {
+	s.conn.Lock()
+	own, spare := s.producer, &s.cfg.pool
+	if forSlots {
+		own, spare = s.slotProducer, &s.cfg.slotPool
+	}
+	s.conn.Unlock()
+	return own == nil && !spare.hasOneOf(s.client.User)
+}
+
 // EnsureProducer gives the set a valid producer id. It calls lease if none is free. confirmed has the handles of the
 // topics that the client's broker has. Only the goroutine that reads the requests may call it.
 func (s *Set) EnsureProducer(confirmed map[uint32]struct{}, lease func() (Lease, error)) error {
@@ -319,6 +330,12 @@ func (ps *pool) take(isValid, suits func(*producer) bool) *producer {
 		}
 	}
 	return nil
+}
+
+func (ps *pool) hasOneOf(user string) bool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return slices.ContainsFunc(ps.free, func(p *producer) bool { return p.KnownTopic != 0 && p.user == user })
 }
 
 func (ps *pool) put(p *producer) {

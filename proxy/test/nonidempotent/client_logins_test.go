@@ -3,7 +3,9 @@ package nonidempotent_test
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/tap"
 )
 
 // The broker's answer is lost, and with it the connection that only the client can log in to.
@@ -201,6 +204,33 @@ func TestProducerIDsOfClientsOwnLogins(t *testing.T) {
 	produce("alice", "apple", "a")
 	Expect(t, "ids of the new cluster", asked, 2)
 	Expect(t, "log end", r.Dial(t).As("alice", "apple").End(0), 2)
+}
+
+// A new connection's first batch waits for one round trip, not two. The broker holds back its response about the topic
+// until it has the request for a producer id.
+func TestProducerIDIsAskedForWithTheTopic(t *testing.T) {
+	t.Parallel()
+	broker := Guarded(t, Users()...)
+	var isWriting atomic.Bool
+	addr := tap.Before(t, broker.ListenAddrs()[0], func(client, server net.Conn) {
+		var held []byte
+		tap.EachRequest(func(x *tap.Exchange) {
+			switch {
+			case x.Key == kmsg.Metadata && isWriting.Load():
+				held = x.Forward()
+			case x.Key == kmsg.InitProducerID && held != nil:
+				x.Answer(held)
+				fallthrough
+			default:
+				x.Pass()
+			}
+		})(client, server)
+	})
+	r := NewRigBefore(t, broker, []string{addr})
+	c := r.Dial(t).As("alice", "apple")
+	isWriting.Store(true)
+	Expect(t, "first batch", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{0, 0, 0}})
+	Expect(t, "stamped", r.Stats().Stamped.Load(), 1)
 }
 
 // Some brokers give out no producer ids, or only to some users. The batches then pass as they

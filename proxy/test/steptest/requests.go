@@ -59,7 +59,7 @@ func (c *Conn) Read(all ...[]byte) *step.Request {
 	if err := c.View.Read(request); err != nil {
 		c.world.t.Fatal(err)
 	}
-	if _, err := c.Ask.ConfirmTopics(); err != nil {
+	if _, err := c.Ask.ConfirmTopics(func() {}); err != nil {
 		c.world.t.Fatal(err)
 	}
 	p := &step.Request{Version: Version, Frame: request, Sent: request}

@@ -35,7 +35,7 @@ func logIn(t *testing.T, rights int32, batch []byte) *Login {
 	c.Read(batch)
 	l := new(Login)
 	l.Init(nil, c.Client, &c.View, &c.Ask)
-	c.Ask.ConfirmTopics()
+	c.Ask.ConfirmTopics(func() {})
 	return l
 }
 

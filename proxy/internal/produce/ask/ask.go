@@ -55,6 +55,7 @@ type Broker struct {
 	hasAsked       bool                      // one of these two may be set
 	askedAt        step.Mark                 // see NextRequest
 	ahead          func() error              // waits for the response to AskAhead; nil if there is none
+	leased         kafkalog.Await            // the same for LeaseAhead
 	loginConfirmed bool
 	unstampable    atomic.Bool
 }

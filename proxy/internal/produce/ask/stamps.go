@@ -53,6 +53,13 @@ func (b *Broker) CheckForStamps() error {
 	return nil
 }
 
+// LeaseAhead sends the request of ProducerID, and does not wait. The response counts for the current request only.
+func (b *Broker) LeaseAhead() {
+	if b.leased == nil && !b.cfg.Dialer.Emulates() && !b.client.Endpoint.InitProducerIDBreaker.HasFailed() {
+		b.leased = b.post(kmsg.NewPtrInitProducerIDRequest())
+	}
+}
+
 // ProducerID gets a producer id with the client's login. It asks again while the broker waits for a block of
 // producer ids from the controller. Brokers then respond with COORDINATOR_LOAD_IN_PROGRESS, or with
 // REQUEST_TIMED_OUT in the first releases of Kafka 3. If Kafka has no idempotence, Oncegate gives out the
@@ -75,8 +82,11 @@ func (b *Broker) ProducerID() (id int64, epoch int16, err error) {
 	deadline := time.Now().Add(b.cfg.GiveUp)
 	var pauses backoff.Pauses
 	for {
-		sentAt := time.Now()
-		resp, err := b.Send(kmsg.NewPtrInitProducerIDRequest())
+		sentAt, await := time.Now(), b.leased
+		if b.leased = nil; await == nil {
+			await = b.post(kmsg.NewPtrInitProducerIDRequest())
+		}
+		resp, err := await()
 		b.client.Endpoint.InitProducerIDBreaker.Note(sentAt, err == nil)
 		if err != nil {
 			return 0, 0, err

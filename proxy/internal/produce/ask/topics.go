@@ -18,8 +18,8 @@ import (
 // ConfirmTopics asks the broker whether the request's topics are still those that Oncegate knew. Each
 // connection asks once for itself: an older connection may hang, and not show that the broker has restarted
 // with another log. Until a topic is confirmed, only the broker answers retries. missing is set if the broker
-// has just said that it does not know a topic.
-func (b *Broker) ConfirmTopics() (missing bool, _ error) {
+// has just said that it does not know a topic. If it has to ask, it calls meanwhile before it waits.
+func (b *Broker) ConfirmTopics(meanwhile func()) (missing bool, _ error) {
 	if !b.client.SASLPassthrough.Load() && b.cfg.Cluster.Guarded() {
 		return false, nil
 	}
@@ -58,7 +58,11 @@ func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 	b.noteAsking()
 	b.conn.Flush()
 	var err error // it escapes, so it is declared late
-	step.OnOwnStack(func() { err = b.Topics(names...) })
+	step.OnOwnStack(func() {
+		await := b.postTopics(names)
+		meanwhile()
+		err = await()
+	})
 	switch err {
 	case nil:
 	case ErrNoTopic, sarama.ErrTopicAuthorizationFailed, ErrUnstampable: // the broker will tell the client
@@ -75,6 +79,7 @@ func (b *Broker) ConfirmTopics() (missing bool, _ error) {
 // NextRequest is called before a request is decided on. The broker's last responses still count for it, provided that it had
 // arrived when they were asked for. So a backlog of retries shares its round trips.
 func (b *Broker) NextRequest() {
+	b.leased = nil
 	if b.hasAsked && b.conn.HasPassed(b.askedAt) {
 		b.justConfirmed, b.once, b.hasAsked = nil, nil, false
 	}
@@ -87,7 +92,7 @@ func (b *Broker) noteAsking() {
 	}
 }
 
-// Reconfirm calls Topics for a batch's topic, unless the broker has confirmed it for the current request.
+// Reconfirm asks for the id of a batch's topic, unless the broker has confirmed it for the current request.
 func (b *Broker) Reconfirm(part *wire.ProducePartition) error {
 	name := b.client.Topics.Name(part.Topic, part.TopicID)
 	if slices.Contains(b.justConfirmed, name) {
@@ -145,11 +150,8 @@ const WithTopicIDs = 10
 // ErrNoTopic means that a topic does not exist.
 var ErrNoTopic = errors.New("there is no such topic")
 
-// Topics asks for the ids of topics, and records them in Client.Topics. It asks the broker that the
+// postTopics asks for the ids of topics, and await records them in Client.Topics. It asks the broker that the
 // session writes to: another one may not know yet that a topic was deleted and created again.
-func (b *Broker) Topics(names ...string) error { return b.postTopics(names)() }
-
-// postTopics is Topics without the wait.
 func (b *Broker) postTopics(names []string) (await func() error) {
 	passthrough := b.client.SASLPassthrough.Load()
 	if !passthrough && b.cfg.Cluster.Guarded() {
