@@ -29,13 +29,12 @@ type Job struct {
 	leased *producer // the last for which NewSlot has waited
 
 	// The connection's lock guards these.
-	held       []*Part
-	round      *round                  // nil once its write waits for no other job
-	isLate     bool                    // it no longer counts in round.preparing
-	failure    *wire.PartitionResponse // the error for all parts of the writer, which get it when the job ends
-	wantsLink  chan *link              // see Ask
-	lowersAcks bool                    // see coverDoubt
-	askedAt    int64                   // when its open question was sent, or 0
+	held      []*Part
+	round     *round                  // nil once its write waits for no other job
+	isLate    bool                    // it no longer counts in round.preparing
+	failure   *wire.PartitionResponse // the error for all parts of the writer, which get it when the job ends
+	wantsLink chan *link              // see Ask
+	askedAt   int64                   // when its open question was sent, or 0
 }
 
 // round is the jobs that have begun together, at one broker. Their first writes wait for each other, and so share a request.
@@ -99,6 +98,7 @@ func (s *Set) hold(ctx context.Context, w *Writer, now int64) *Job {
 		s.setWaiting(held[i].Of, false)
 	}
 	j.Parts, w.job, w.hasRule = j.held, j, true
+	w.lowersAcks, w.dropsStamps = false, false
 	return j
 }
 
@@ -170,11 +170,11 @@ func (j *Job) Write(batch []byte, slot core.Stamp) Result {
 // doubt, the batch goes into its slot with acks=1. It is then appended once, but not known to be replicated.
 func (j *Job) coverDoubt(r *response) {
 	switch {
-	case j.lowersAcks && r.Code == wire.None:
+	case j.writer.lowersAcks && r.Code == wire.None:
 		r.Rest = step.Failure(wire.NotEnoughReplicasAfterAppend)
 		r.Code, r.Offset = r.Rest.ErrorCode, r.Rest.BaseOffset
 	case r.Code == wire.NotEnoughReplicas && j.held[0].isUnheard() && len(j.writer.core.Unsettled()) > 0:
-		j.lowersAcks, r.Code = true, wire.RequestTimedOut // after this error, the core sends the batch again
+		j.writer.lowersAcks, r.Code = true, wire.RequestTimedOut // after this error, the core sends the batch again
 	}
 }
 

@@ -108,7 +108,7 @@ func (l *link) admits(w *Writer) bool {
 }
 
 func (out *outgoing) acks() int16 {
-	if w := out.writer; w.job == nil && w.lowersAcks || w.job != nil && w.job.lowersAcks {
+	if out.writer.lowersAcks {
 		return 1
 	}
 	return out.first.Acks

@@ -134,7 +134,7 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	if !plan.Again && w.job == nil {
 		s.watchLag(w, plan.Parts[0].Of, now)
 	}
-	if w.isBare() && w.job == nil {
+	if w.isBare() {
 		writeStamp(out.records, core.Stamp{ProducerID: -1, Epoch: -1, First: -1})
 	} else if out.joined != nil {
 		writeStamp(out.records, out.first.Stamp)
