@@ -31,7 +31,7 @@ func (s *Set) await(isDone func() bool) error {
 }
 
 // A connection's parts that wait may take so many bytes. The rest of a backlog waits at the client, as it does
-// without Oncegate.
+// without Oncegate. A carrier has the higher limit, since requests that wait in several sockets have no order.
 const (
 	maxWaitingNear = 256 << 10
 	maxWaitingFar  = 4 << 20
@@ -45,8 +45,26 @@ func (s *Set) AwaitRoom() error {
 	}
 	return s.await(func() bool {
 		s.sweep()
-		return s.waitingBytes < maxWaitingNear || s.isFar && s.waitingBytes < maxWaitingFar || !s.conn.HasPassed(s.wanted)
+		return s.hasRoom() || s.IsWanted()
 	})
+}
+
+func (s *Set) hasRoom() bool {
+	return s.waitingBytes < maxWaitingNear || (s.isFar || s.isCarrier) && s.waitingBytes < maxWaitingFar
+}
+
+// Carrying returns the writer for a target of another connection, if it has parts with acks=0 and may take one more.
+// known is that connection's table of topics. The lock is held.
+func (s *Set) Carrying(to Target, known *topics.Table) *Writer {
+	w := s.writers[to.Partition]
+	if w == nil || w.unheard == 0 || w.Version != to.Version || s.client.Topics != known || s.client.SASLPassthrough.Load() {
+		return nil
+	}
+	s.isCarrier = true
+	if s.ctx.Err() != nil || s.isAbandoned || s.awaitsEnd || !s.hasRoom() {
+		return nil
+	}
+	return w
 }
 
 // isTooLate reports whether a shutdown has no time for another batch. One that is in flight at the deadline may be
@@ -113,7 +131,7 @@ func (s *Set) AwaitAnswers(w *Writer) error {
 	if w == nil {
 		return nil
 	}
-	return s.await(func() bool { return w.added == w.answered })
+	return s.awaitEnd(func() bool { return w.added == w.answered })
 }
 
 // AwaitAll waits until all parts are done.
@@ -121,7 +139,15 @@ func (s *Set) AwaitAll() error {
 	if !s.IsUsed() {
 		return nil
 	}
-	return s.await(s.IsIdle)
+	return s.awaitEnd(s.IsIdle)
+}
+
+// awaitEnd is await for the end of some writers' work. They take no parts of other connections meanwhile.
+func (s *Set) awaitEnd(isDone func() bool) error {
+	return s.await(func() bool {
+		s.awaitsEnd = !isDone()
+		return !s.awaitsEnd
+	})
 }
 
 // IsIdle reports whether all parts are done. The lock is held.
@@ -257,6 +283,12 @@ func (s *Set) Hold(w *Writer, older *Set) {
 		})
 	})
 }
+
+// IsHeld reports whether the writer waits for another connection; see Hold. The lock is held.
+func (w *Writer) IsHeld() bool { return len(w.holds) > 0 }
+
+// IsWanted reports whether another connection waits for the current request; see Hold. The lock is held.
+func (s *Set) IsWanted() bool { return !s.conn.HasPassed(s.wanted) }
 
 // awaitOlder waits until another set has answered the parts for a partition that had arrived at mark, but no longer
 // than GiveUp.

@@ -204,7 +204,9 @@ type Set struct {
 	waitingBytes int
 	wanted       step.Mark // another connection waits for the requests up to here
 	isAwaited    bool      // the goroutine that reads the requests waits for a change
+	awaitsEnd    bool      // see awaitEnd
 	isFar        bool      // Kafka is far away
+	isCarrier    bool      // another connection of the client has asked it to take a part; see Carrying
 	storedAt     int64     // when the last part was stored
 	posted       bool      // FlushSoon has to be called
 	mustGiveUp   bool      // GiveUp has to be called

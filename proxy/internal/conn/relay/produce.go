@@ -73,6 +73,8 @@ func (r *requestReader) decide(p *pending) error {
 		return nil
 	case r.s.isTooLate(): // the decision may have waited
 		return frame.ErrStopped
+	case r.moveToCarrier(p):
+		return nil
 	}
 	return r.forwardProduce(p)
 }

@@ -1,10 +1,13 @@
 package relay
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/conn/intake"
 	"github.com/oncegate/oncegate/proxy/internal/produce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
@@ -27,7 +30,8 @@ type pending struct {
 	key      int16
 	handling handling
 
-	cost int64 // bytes taken from the memory budget
+	cost  int64          // bytes taken from the memory budget
+	payer *intake.Reader // who has taken them, if the request has come from another session
 	// internal receives the response if the request is Oncegate's own. It is nil for a client's request.
 	internal chan<- []byte
 	upTo     int64    // position in the client's byte stream at which its response ends
@@ -89,7 +93,7 @@ func (s *Session) release(p *pending) {
 		p.Chunk.Release()
 	}
 	if p.cost > 0 {
-		s.memory.Release(p.cost)
+		cmp.Or(p.payer, &s.memory).Release(p.cost)
 	}
 	if len(p.Batches) > KeptPartitions || cap(p.Split) > frame.ReadChunk {
 		return // too much for an idle connection to hold

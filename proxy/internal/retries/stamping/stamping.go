@@ -314,24 +314,40 @@ func (s *Step) write(p *step.Request) {
 		if p.Batches[i].Disposition != step.Stamped {
 			continue
 		}
-		part := writer.Part{
-			Batch: s.view.RecordsOf(i), Chunk: p.Chunk, Request: p, Index: i,
-			Acks: s.view.Acks, TimeoutMillis: s.view.TimeoutMillis, AcksRaised: p.AcksRaised,
-		}
-		if p.Acks0 {
-			part.Acks, part.TimeoutMillis = -1, max(part.TimeoutMillis, step.RaisedTimeout)
-		}
 		if p.Batches[i].Rule != nil {
-			part.Origin = core.Filtered
 			s.set.Gather()
 		}
-		if p.Sent != nil { // the frame is read when the broker answers the other batches, so it must not change
-			part.Batch, part.Chunk, part.IsCopy = bytes.Clone(part.Batch), nil, true
+		if p.Acks0 && !s.set.IsWanted() {
+			s.identity.Carries(s.client.Link, s.taken[i].Partition)
 		}
-		s.set.Add(s.taken[i], &part)
-		if s.client.MissesRecorded.Load() {
-			s.holdOpen(s.taken[i])
-		}
+		part := s.partFor(p, i)
+		s.add(s.taken[i], &part)
 	}
 	s.set.Send()
+}
+
+// partFor returns batch i as a part for the writer.
+func (s *Step) partFor(p *step.Request, i int) writer.Part {
+	part := writer.Part{
+		Batch: s.view.RecordsOf(i), Chunk: p.Chunk, Request: p, Index: i,
+		Acks: s.view.Acks, TimeoutMillis: s.view.TimeoutMillis, AcksRaised: p.AcksRaised,
+	}
+	if p.Acks0 {
+		part.Acks, part.TimeoutMillis = -1, max(part.TimeoutMillis, step.RaisedTimeout)
+	}
+	if p.Batches[i].Rule != nil {
+		part.Origin = core.Filtered
+	}
+	if p.Sent != nil { // the frame is read when the broker answers the other batches, so it must not change
+		part.Batch, part.Chunk, part.IsCopy = bytes.Clone(part.Batch), nil, true
+	}
+	return part
+}
+
+// add adds a part to one of the connection's writers. The caller holds the connection's lock.
+func (s *Step) add(w *writer.Writer, part *writer.Part) {
+	s.set.Add(w, part)
+	if s.client.MissesRecorded.Load() {
+		s.holdOpen(w)
+	}
 }

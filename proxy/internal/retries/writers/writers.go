@@ -18,8 +18,9 @@ type Writer struct {
 	plain       atomic.Bool
 	joined      atomic.Uint64
 
-	mu     sync.Mutex
-	writes map[topics.Partition]writing
+	mu       sync.Mutex
+	writes   map[topics.Partition]writing
+	carriers map[topics.Partition]dedup.Link
 }
 
 // Plain reports whether the client has written without a producer id.
@@ -172,4 +173,21 @@ func (w *Writer) Beside(to topics.Partition, always bool, now, pause int64) []de
 	at.listed = now
 	w.writes[to] = at
 	return append(slices.Clone(at.others), at.newest)
+}
+
+// Carries records that a connection has queued a batch with acks=0.
+func (w *Writer) Carries(link dedup.Link, to topics.Partition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.carriers == nil || len(w.carriers) > MaxPartitions {
+		w.carriers = make(map[topics.Partition]dedup.Link)
+	}
+	w.carriers[to] = link
+}
+
+// Carrier returns the connection of the last call of Carries for a partition, or 0.
+func (w *Writer) Carrier(to topics.Partition) dedup.Link {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.carriers[to]
 }
