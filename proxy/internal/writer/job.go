@@ -76,6 +76,10 @@ func (s *Set) prepareJob(w *Writer, l *link, now int64) {
 	if s.isTooLate(w, now) {
 		return
 	}
+	if at := w.core.NotBefore(&s.lockstep); at > now && w.unheard == 0 {
+		s.wakeAt(at, now)
+		return
+	}
 	// Close ends the job. If it ended sooner, its client would get an error just before the end of the connection.
 	if j := s.hold(context.WithoutCancel(s.ctx), w, now); j != nil {
 		s.watchLag(w, j.Parts[0], now)
@@ -90,6 +94,7 @@ func (s *Set) hold(ctx context.Context, w *Writer, now int64) *Job {
 		s.wakeAt(notBefore, now)
 		return nil
 	}
+	s.lockstep.Held(now)
 	j := &Job{To: w.Target, Waiting: len(w.core.Parts()), LacksReplicas: w.lacksReplicas, set: s, writer: w, result: make(chan Result, 1)}
 	j.ctx, j.cancel = context.WithCancel(ctx)
 	j.held = make([]*Part, len(held))
@@ -246,6 +251,9 @@ func (j *Job) end(limit int, failure *wire.PartitionResponse) {
 			s.fail(w, *failure)
 		}
 		s.markReady(w)
+		if s.lockstep.Released(s.cfg.Clock.Now()) {
+			s.markAllReady()
+		}
 	})
 }
 

@@ -200,6 +200,7 @@ type Set struct {
 
 	isGathering bool      // see Gather
 	gathered    []*Writer // those that wait for its end
+	lockstep    core.Lockstep
 
 	waitingBytes int
 	wanted       step.Mark // another connection waits for the requests up to here
@@ -301,6 +302,9 @@ func (s *Set) Add(w *Writer, p *Part) {
 	}
 	if w.busyAt < 0 {
 		w.busyAt, s.busy = len(s.busy), append(s.busy, w)
+	}
+	if w.job != nil {
+		s.lockstep.Queued()
 	}
 	w.core.Add(s.describe(part))
 	s.allowRetries(w)
