@@ -17,13 +17,19 @@ func (s *Pipeline) Queueing(p *step.Request) error { return s.stamping.Queueing(
 // Queued is called when p has entered the queue. The lock must not be released between Queueing and Queued.
 func (s *Pipeline) Queued(p *step.Request) Missed { return s.stamping.Queued(p) }
 
-// CarrierOf returns the client's other connection to which p may have to move, or nil.
-func (s *Pipeline) CarrierOf(p *step.Request) *step.Client { return s.stamping.CarrierOf(p) }
+// CarrierOf is called before Queueing, without the lock.
+func (s *Pipeline) CarrierOf(p *step.Request) (carrier *step.Client, mayWait bool) {
+	return s.stamping.CarrierOf(p)
+}
 
-// MoveTo is called instead of Queueing and Queued. If it returns true, p must enter the carrier's queue before that
-// connection is unlocked.
-func (s *Pipeline) MoveTo(carrier *Pipeline, p *step.Request) bool {
-	return s.stamping.MoveTo(&carrier.stamping, p)
+// IsCarriedBy is called with the carrier's lock.
+func (s *Pipeline) IsCarriedBy(carrier *Pipeline) bool {
+	return s.stamping.IsCarriedBy(&carrier.stamping)
+}
+
+// MoveTo is called instead of Queueing and Queued. The carrier stays locked from IsCarriedBy until p is in its queue.
+func (s *Pipeline) MoveTo(carrier *Pipeline, p *step.Request) {
+	s.stamping.MoveTo(&carrier.stamping, p)
 }
 
 // BeforeDelivery is called before the response to p is written, if there is a journal.

@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/report/roster"
 )
 
-// This file is about the client: it may have to wait, it may move to another connection, and it may go.
+// This file is about the client: it may have to wait, and it may go.
 
 // await waits until isDone returns true, which is called under the lock. Only the goroutine that reads the requests
 // may call it. It fails if the connection ends.
@@ -19,7 +19,7 @@ func (s *Set) await(isDone func() bool) error {
 	for {
 		s.conn.Lock()
 		done := isDone()
-		s.isAwaited = !done
+		s.isWatched = !done
 		s.conn.Unlock()
 		if done {
 			return nil
@@ -45,26 +45,12 @@ func (s *Set) AwaitRoom() error {
 	}
 	return s.await(func() bool {
 		s.sweep()
-		return s.hasRoom() || s.IsWanted()
+		return s.hasRoom() || s.IsWanted() || s.IsAwaited()
 	})
 }
 
 func (s *Set) hasRoom() bool {
 	return s.waitingBytes < maxWaitingNear || (s.isFar || s.isCarrier) && s.waitingBytes < maxWaitingFar
-}
-
-// Carrying returns the writer for a target of another connection, if it has parts with acks=0 and may take one more.
-// known is that connection's table of topics. The lock is held.
-func (s *Set) Carrying(to Target, known *topics.Table) *Writer {
-	w := s.writers[to.Partition]
-	if w == nil || w.unheard == 0 || w.Version != to.Version || s.client.Topics != known || s.client.SASLPassthrough.Load() {
-		return nil
-	}
-	s.isCarrier = true
-	if s.ctx.Err() != nil || s.isAbandoned || s.awaitsEnd || !s.hasRoom() {
-		return nil
-	}
-	return w
 }
 
 // isTooLate reports whether a shutdown has no time for another batch. One that is in flight at the deadline may be
@@ -178,6 +164,8 @@ func (s *Set) HasPart(w *Writer, matches func(*Part) bool) bool {
 type Backlog struct {
 	Added, Answered uint64 // parts so far
 	Unsent          bool   // some parts have never been sent, or have a client that uses acks=0
+	IsUnheard       bool   // some parts have such a client
+	IsHeld          bool   // the writer waits for another connection; see Hold
 }
 
 // BacklogIn returns what the set still has to do in a partition. Any goroutine may call it.
@@ -192,7 +180,10 @@ func (s *Set) BacklogIn(at topics.Partition) (b Backlog) {
 
 // Backlog returns what the writer still has to do. The lock is held.
 func (w *Writer) Backlog() Backlog {
-	return Backlog{Added: w.added, Answered: w.answered, Unsent: len(w.core.Waiting()) > 0 || w.unheard > 0}
+	return Backlog{
+		Added: w.added, Answered: w.answered, Unsent: len(w.core.Waiting()) > 0 || w.unheard > 0,
+		IsUnheard: w.unheard > 0, IsHeld: len(w.holds) > 0,
+	}
 }
 
 // ClientGone is called when the client has closed its connection. It returns the writers that have unanswered
@@ -242,6 +233,7 @@ func (w *Writer) isStuck(now int64) bool {
 // writer is stuck, its parts fail. Any goroutine may call it.
 func (s *Set) Hurry(at topics.Partition) {
 	s.change(func() {
+		s.awaitsEnd = s.awaitsEnd || s.gone
 		if w := s.writers[at]; w != nil && s.gone && w.unheard == 0 && w.isStuck(s.cfg.Clock.Now()) {
 			s.abandon()
 		}
@@ -250,78 +242,6 @@ func (s *Set) Hurry(at topics.Partition) {
 
 // abandon ends the client's connection. Close then fails all parts.
 func (s *Set) abandon() { s.isAbandoned, s.mustGiveUp = true, true }
-
-// Hold makes a writer wait for the client's older connection to another broker. All that has arrived there for the
-// partition goes first. Only the goroutine that reads the requests may call it.
-func (s *Set) Hold(w *Writer, older *Set) {
-	if s.client.SASLPassthrough.Load() { // the older connection can't follow the leader, so its batches will fail
-		return
-	}
-	older.conn.Lock()
-	mark := older.conn.Mark()
-	other := older.writers[w.Partition]
-	isClear := older.conn.HasPassed(mark) && (other == nil || other.added == other.answered)
-	waitsForUs := other != nil && slices.Contains(other.holds, s)
-	older.wanted = mark
-	older.conn.Wake()
-	older.conn.Unlock()
-	if isClear || waitsForUs {
-		return
-	}
-	s.conn.Lock()
-	defer s.conn.Unlock()
-	if w.busyAt >= 0 { // both connections write all the time, so they are two programs
-		return
-	}
-	w.holds = append(w.holds, older)
-	s.background(func() {
-		s.awaitOlder(w.Partition, older, mark)
-		s.change(func() {
-			at := slices.Index(w.holds, older)
-			w.holds = slices.Delete(w.holds, at, at+1)
-			s.markReady(w)
-		})
-	})
-}
-
-// IsHeld reports whether the writer waits for another connection; see Hold. The lock is held.
-func (w *Writer) IsHeld() bool { return len(w.holds) > 0 }
-
-// IsWanted reports whether another connection waits for the current request; see Hold. The lock is held.
-func (s *Set) IsWanted() bool { return !s.conn.HasPassed(s.wanted) }
-
-// awaitOlder waits until another set has answered the parts for a partition that had arrived at mark, but no longer
-// than GiveUp.
-func (s *Set) awaitOlder(at topics.Partition, older *Set, mark step.Mark) {
-	deadline := time.Now().Add(s.cfg.GiveUp)
-	hasArrived, count := false, uint64(0)
-	for pause := time.Millisecond; time.Now().Before(deadline); pause = NextPause(pause) {
-		select {
-		case <-time.After(pause):
-		case <-s.ctx.Done():
-			return
-		}
-		older.Hurry(at)
-		older.conn.Lock()
-		w := older.writers[at]
-		if !hasArrived && older.conn.HasPassed(mark) {
-			hasArrived = true
-			if w != nil {
-				count = w.added
-			}
-		}
-		isDone := older.closed || hasArrived && (w == nil || w.answered >= count)
-		// If both began to wait at the same moment, the newer connection goes on waiting.
-		isCycle := w != nil && slices.Contains(w.holds, s) && s.client.Link < older.client.Link
-		older.conn.Unlock()
-		if isDone || isCycle {
-			return
-		}
-	}
-}
-
-// NextPause returns the pause before the next look at another connection.
-func NextPause(last time.Duration) time.Duration { return min(last+last/2, 20*time.Millisecond) }
 
 // Look calls f with each writer's row of the status page. Any goroutine may call it.
 func (s *Set) Look(f func(roster.Line, roster.Entry)) {

@@ -277,8 +277,8 @@ func (s *Set) finish() (delivered bool) {
 			delivered = true
 		}
 	}
-	if s.isAwaited {
-		s.isAwaited = false
+	if s.isWatched {
+		s.isWatched = false
 		s.conn.Wake()
 	}
 	s.conn.Unlock()

@@ -203,9 +203,10 @@ type Set struct {
 	lockstep    core.Lockstep
 
 	waitingBytes int
-	wanted       step.Mark // another connection waits for the requests up to here
-	isAwaited    bool      // the goroutine that reads the requests waits for a change
-	awaitsEnd    bool      // see awaitEnd
+	wanted       step.Mark // another connection's writer waits for the requests up to here
+	awaited      step.Mark // another connection's reader does
+	isWatched    bool      // the goroutine that reads the requests waits for a change
+	awaitsEnd    bool      // somebody waits until the writers are done
 	isFar        bool      // Kafka is far away
 	isCarrier    bool      // another connection of the client has asked it to take a part; see Carrying
 	storedAt     int64     // when the last part was stored

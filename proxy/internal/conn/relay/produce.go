@@ -73,8 +73,9 @@ func (r *requestReader) decide(p *pending) error {
 		return nil
 	case r.s.isTooLate(): // the decision may have waited
 		return frame.ErrStopped
-	case r.moveToCarrier(p):
-		return nil
+	}
+	if isMoved, err := r.moveToCarrier(p); isMoved || err != nil {
+		return err
 	}
 	return r.forwardProduce(p)
 }

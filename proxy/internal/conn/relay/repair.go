@@ -117,8 +117,11 @@ func (u *uplink) mayResend() (deadline time.Time, ok bool) {
 }
 
 // isAbandoned reports whether the client has closed its connection. It then retries itself, or has given up,
-// and an old value must not be stored after a newer one. The session's mu is held.
-func (u *uplink) isAbandoned() bool { return u.s.inputDone || u.s.client.Disconnected.Load() }
+// and an old value must not be stored after a newer one. But a client with acks=0 expects that all it has sent is stored.
+// The session's mu is held.
+func (u *uplink) isAbandoned() bool {
+	return (u.s.inputDone || u.s.client.Disconnected.Load()) && !u.renewal.usesAcks0
+}
 
 // pause waits before an attempt to connect. There is no wait before the first one. After that
 // the time doubles, up to a second. It is partly random, so that many sidecars don't come back

@@ -119,6 +119,9 @@ func (s *Session) Run() {
 	if isDisconnect(err) {
 		s.out.recordDisconnect(s.out.arrived())
 	}
+	if s.reader.stop.halfClosed { // a client with acks=0 may never read, so its next write must fail
+		peer.Reset(s.socket)
+	}
 	s.reader.flush()
 	s.mu.Lock()
 	s.inputDone = true

@@ -105,7 +105,11 @@ func (s *Step) formerBrokers(p *step.Request) (all []otherBroker) {
 		if !p.Stamps[i].IsForWriter() {
 			continue
 		}
-		for _, link := range s.identity.Moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.client.Endpoint) {
+		links := s.identity.Moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.client.Endpoint)
+		if carrier := s.carrierIn(at); links == nil && carrier != nil && !s.mayMove(p) { // an earlier request has moved there
+			links = append(links, carrier.Link)
+		}
+		for _, link := range links {
 			if other := s.cfg.Clients.Find(link); other != nil && s.isOtherBroker(other.Endpoint) {
 				all = append(all, otherBroker{i, other.Writers.(*writer.Set)})
 			}

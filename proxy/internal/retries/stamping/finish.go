@@ -43,7 +43,7 @@ func (s *Step) finishDoubts(p *step.Request) error {
 		}
 		at := p.Stamps[i].Place
 		isRetry := sync.OnceValue(func() bool { return !p.Acks0 && s.looksLikeRetry(at, i) })
-		c, err := s.awaitChain(at, isRetry)
+		c, err := s.awaitChain(p, at, isRetry)
 		if err != nil {
 			return err
 		}
@@ -78,12 +78,12 @@ func (s *Step) finishDoubts(p *step.Request) error {
 
 // awaitChain takes the chain of a place once no other writer has to finish first. The chain may be empty. Otherwise the
 // caller must call finish.
-func (s *Step) awaitChain(at stamp.Place, isRetry func() bool) (chain, error) {
+func (s *Step) awaitChain(p *step.Request, at stamp.Place, isRetry func() bool) (chain, error) {
 	for pause := time.Millisecond; ; pause = writer.NextPause(pause) {
 		if err := s.awaitOpenCopies(at); err != nil || s.cfg.Doubts.IsEmpty() {
 			return chain{}, err
 		}
-		if s.mustWaitForHolders(at, isRetry) {
+		if s.mustWaitForHolders(p, at, isRetry) {
 			if err := s.conn.Wait(nil, time.After(pause)); s.client.Ctx.Err() != nil {
 				return chain{}, err
 			}
@@ -177,7 +177,7 @@ func (s *Step) awaitOpenCopies(at stamp.Place) error {
 
 // mustWaitForHolders reports whether another writer has to finish first. A new batch waits only for parts that it
 // would overtake for sure. A retry also waits for those in flight. A holder whose leader is overdue is made to give up.
-func (s *Step) mustWaitForHolders(at stamp.Place, isRetry func() bool) (mustWait bool) {
+func (s *Step) mustWaitForHolders(p *step.Request, at stamp.Place, isRetry func() bool) (mustWait bool) {
 	var holders []holder
 	s.cfg.Doubts.change(at, func(e *placeInDoubt) {
 		for _, h := range e.holders {
@@ -192,12 +192,20 @@ func (s *Step) mustWaitForHolders(at stamp.Place, isRetry func() bool) (mustWait
 			s.cfg.Doubts.release(at, h.set, b.Answered)
 		case h.set == s.set:
 			mustWait = mustWait || h.hasChain
+		case !h.hasChain && b.IsUnheard && s.movesTo(p, h.set):
+		case !h.hasChain && b.IsHeld && s.isWanted(): // it may be waiting for p
 		case h.hasChain || b.Unsent || isRetry():
 			h.set.Hurry(partition)
 			mustWait = true
 		}
 	}
 	return mustWait
+}
+
+func (s *Step) isWanted() bool {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	return s.set.IsWanted()
 }
 
 // holdOpen makes the client's other connections aware of a writer's parts. The caller holds the connection's lock.

@@ -133,7 +133,11 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 		return err
 	}
 	for _, o := range others {
-		if isForWriter(p, o.batch) {
+		switch {
+		case !isForWriter(p, o.batch):
+		case s.mayMove(p):
+			s.set.AwaitReading(o.set)
+		default:
 			s.set.Hold(s.taken[o.batch], o.set)
 		}
 	}

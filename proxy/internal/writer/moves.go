@@ -1,0 +1,138 @@
+package writer
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+)
+
+// This file keeps a client's order when it moves to another connection.
+
+// Hold makes a writer wait for the client's older connection to another broker. All that has arrived there for the
+// partition goes first. Only the goroutine that reads the requests may call it.
+func (s *Set) Hold(w *Writer, older *Set) {
+	if s.client.SASLPassthrough.Load() { // the older connection can't follow the leader, so its batches will fail
+		return
+	}
+	older.conn.Lock()
+	mark := older.conn.Mark()
+	other := older.writers[w.Partition]
+	count := older.addedBy(w.Partition, mark)
+	isClear := older.hasAnswered(w.Partition, count)
+	waitsForUs := other != nil && slices.Contains(other.holds, s)
+	older.wanted = mark
+	older.conn.Wake()
+	older.conn.Unlock()
+	if isClear || waitsForUs {
+		return
+	}
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if w.busyAt >= 0 { // both connections write all the time, so they are two programs
+		return
+	}
+	w.holds = append(w.holds, older)
+	s.background(func() {
+		s.awaitOlder(w.Partition, older, mark, count)
+		s.change(func() {
+			at := slices.Index(w.holds, older)
+			w.holds = slices.Delete(w.holds, at, at+1)
+			s.markReady(w)
+		})
+	})
+}
+
+// IsWanted reports whether another connection waits for the current request; see Hold. The lock is held.
+func (s *Set) IsWanted() bool { return !s.conn.HasPassed(s.wanted) }
+
+// awaitOlder waits until another set has answered the parts for a partition that had arrived at mark, but no longer
+// than GiveUp. count is the result of addedBy.
+func (s *Set) awaitOlder(at topics.Partition, older *Set, mark step.Mark, count uint64) {
+	deadline := time.Now().Add(s.cfg.GiveUp)
+	for pause := time.Millisecond; time.Now().Before(deadline); pause = NextPause(pause) {
+		select {
+		case <-time.After(pause):
+		case <-s.ctx.Done():
+			return
+		}
+		older.Hurry(at)
+		older.conn.Lock()
+		if count == unknownCount {
+			count = older.addedBy(at, mark)
+		}
+		w, isDone := older.writers[at], older.closed || older.hasAnswered(at, count)
+		// If both began to wait at the same moment, the newer connection goes on waiting.
+		isCycle := w != nil && slices.Contains(w.holds, s) && s.client.Link < older.client.Link
+		older.conn.Unlock()
+		if isDone || isCycle {
+			return
+		}
+	}
+}
+
+const unknownCount = math.MaxUint64
+
+// addedBy returns how many parts a partition has got, or unknownCount if requests before a mark are still to come. The lock
+// is held.
+func (s *Set) addedBy(at topics.Partition, mark step.Mark) uint64 {
+	switch w := s.writers[at]; {
+	case !s.conn.HasPassed(mark):
+		return unknownCount
+	case w == nil:
+		return 0
+	default:
+		return w.added
+	}
+}
+
+// hasAnswered reports whether so many parts of a partition are done. The lock is held.
+func (s *Set) hasAnswered(at topics.Partition, count uint64) bool {
+	w := s.writers[at]
+	return count != unknownCount && (w == nil || w.answered >= count)
+}
+
+// AwaitReading waits until another connection has queued the requests that have arrived there, but no longer than GiveUp.
+// It does not wait if others wait for the current request. Only the goroutine that reads the requests may call it.
+func (s *Set) AwaitReading(older *Set) {
+	older.conn.Lock()
+	mark := older.conn.Mark()
+	older.awaited = mark
+	older.conn.Unlock()
+	deadline := time.Now().Add(s.cfg.GiveUp)
+	for pause := time.Millisecond; !older.conn.HasPassed(mark) && time.Now().Before(deadline); pause = NextPause(pause) {
+		older.conn.Wake()
+		s.conn.Lock()
+		holdsOthers := s.IsWanted() || s.IsAwaited()
+		s.conn.Unlock()
+		if holdsOthers || s.ctx.Err() != nil {
+			return
+		}
+		_ = s.conn.Wait(nil, time.After(pause))
+	}
+}
+
+// IsAwaited reports whether another connection is in AwaitReading for the current request. The lock is held.
+func (s *Set) IsAwaited() bool { return !s.conn.HasPassed(s.awaited) }
+
+// Carrying returns the writer for a target of another connection, if it has parts with acks=0. known is that connection's
+// table of topics. The lock is held.
+func (s *Set) Carrying(to Target, known *topics.Table) *Writer {
+	w := s.writers[to.Partition]
+	if w == nil || w.unheard == 0 || s.closed || s.isAbandoned {
+		return nil
+	}
+	if w.Version != to.Version || s.client.Topics != known {
+		return nil
+	}
+	s.isCarrier = true
+	return w
+}
+
+// TakesMore reports whether the set takes a part of another connection now. The lock is held.
+func (s *Set) TakesMore() bool { return s.hasRoom() && !s.awaitsEnd }
+
+// NextPause returns the pause before the next look at another connection.
+func NextPause(last time.Duration) time.Duration { return min(last+last/2, 20*time.Millisecond) }
