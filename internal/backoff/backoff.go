@@ -31,3 +31,6 @@ func (p *Pauses) Wait(ctx context.Context, deadline time.Time) bool {
 		return false
 	}
 }
+
+// NextLook returns the pause before the next look at something in this process that gives no signal.
+func NextLook(last time.Duration) time.Duration { return min(last+last/2, 20*time.Millisecond) }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 )
@@ -52,7 +53,7 @@ func (s *Set) IsWanted() bool { return !s.conn.HasPassed(s.wanted) }
 // than GiveUp. count is the result of addedBy.
 func (s *Set) awaitOlder(at topics.Partition, older *Set, mark step.Mark, count uint64) {
 	deadline := time.Now().Add(s.cfg.GiveUp)
-	for pause := time.Millisecond; time.Now().Before(deadline); pause = NextPause(pause) {
+	for pause := time.Millisecond; time.Now().Before(deadline); pause = backoff.NextLook(pause) {
 		select {
 		case <-time.After(pause):
 		case <-s.ctx.Done():
@@ -102,7 +103,7 @@ func (s *Set) AwaitReading(older *Set) {
 	older.awaited = mark
 	older.conn.Unlock()
 	deadline := time.Now().Add(s.cfg.GiveUp)
-	for pause := time.Millisecond; !older.conn.HasPassed(mark) && time.Now().Before(deadline); pause = NextPause(pause) {
+	for pause := time.Millisecond; !older.conn.HasPassed(mark) && time.Now().Before(deadline); pause = backoff.NextLook(pause) {
 		older.conn.Wake()
 		s.conn.Lock()
 		holdsOthers := s.IsWanted() || s.IsAwaited()
@@ -133,6 +134,3 @@ func (s *Set) Carrying(to Target, known *topics.Table) *Writer {
 
 // TakesMore reports whether the set takes a part of another connection now. The lock is held.
 func (s *Set) TakesMore() bool { return s.hasRoom() && !s.awaitsEnd }
-
-// NextPause returns the pause before the next look at another connection.
-func NextPause(last time.Duration) time.Duration { return min(last+last/2, 20*time.Millisecond) }

@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/proxy/internal/writer"
+	"github.com/oncegate/oncegate/internal/backoff"
 )
 
 // A client with acks=0 does not wait, so it may send its next batch over another connection while the writer still has
@@ -13,7 +13,7 @@ import (
 // moveToCarrier moves a request that was decided on into another session, if its partition has a carrier that is still at
 // work. It waits for room there. It reports whether it has moved p, which then belongs to that session.
 func (r *requestReader) moveToCarrier(p *pending) (isMoved bool, err error) {
-	for pause := time.Millisecond; ; pause = writer.NextPause(pause) {
+	for pause := time.Millisecond; ; pause = backoff.NextLook(pause) {
 		carrier, mayWait := r.s.pipe.CarrierOf(&p.Request)
 		if carrier == nil {
 			return false, nil

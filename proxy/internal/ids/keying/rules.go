@@ -6,6 +6,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/kafka/produceerr"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/sequence"
@@ -14,7 +15,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/track/windows"
-	"github.com/oncegate/oncegate/proxy/internal/writer"
 )
 
 // The rules can change while an idempotent producer writes. Its next batch gets the new rule, with three exceptions:
@@ -148,7 +148,7 @@ func (s *Step) ruleFor(part *wire.ProducePartition) (choice, error) {
 // numbers. Stamping may begin if all batches before this one are stored.
 func (s *Step) prepareStamping(part *wire.ProducePartition) (mayStamp bool, err error) {
 	window := windowOf(s.rules.producerOf(part))
-	for pause := time.Millisecond; s.hasTracked(window); pause = writer.NextPause(pause) {
+	for pause := time.Millisecond; s.hasTracked(window); pause = backoff.NextLook(pause) {
 		if err := s.client.Conn.Wait(nil, time.After(pause)); s.client.Ctx.Err() != nil {
 			return false, err
 		}

@@ -57,12 +57,11 @@ func (b *Broker) ConfirmTopics(meanwhile func()) (missing bool, _ error) {
 	}
 	b.noteAsking()
 	b.conn.Flush()
-	var err error // it escapes, so it is declared late
-	step.OnOwnStack(func() {
-		await := b.postTopics(names)
-		meanwhile()
-		err = await()
-	})
+	var err error // these escape, so they are declared late
+	var await func() error
+	step.OnOwnStack(func() { await = b.postTopics(names) })
+	meanwhile()
+	step.OnOwnStack(func() { err = await() })
 	switch err {
 	case nil:
 	case ErrNoTopic, sarama.ErrTopicAuthorizationFailed, ErrUnstampable: // the broker will tell the client

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
@@ -79,7 +80,7 @@ func (s *Step) finishDoubts(p *step.Request) error {
 // awaitChain takes the chain of a place once no other writer has to finish first. The chain may be empty. Otherwise the
 // caller must call finish.
 func (s *Step) awaitChain(p *step.Request, at stamp.Place, isRetry func() bool) (chain, error) {
-	for pause := time.Millisecond; ; pause = writer.NextPause(pause) {
+	for pause := time.Millisecond; ; pause = backoff.NextLook(pause) {
 		if err := s.awaitOpenCopies(at); err != nil || s.cfg.Doubts.IsEmpty() {
 			return chain{}, err
 		}
