@@ -74,6 +74,9 @@ func (w *Writer[T, R]) linger(held []Part[T], count int, now int64) {
 	case slices.ContainsFunc(held, func(p Part[T]) bool { return p.Bytes > fullPartBytes }):
 		w.lingersUntil = now + min(took/4, w.roundTrip/4, longLinger)
 	default:
-		w.lingersUntil = now + min(took/16, shortLinger)
+		w.lingersUntil = now + shortLingerAfter(took)
 	}
 }
+
+// shortLingerAfter returns how long to linger for small parts, after the filter has taken so long.
+func shortLingerAfter(took int64) int64 { return min(took/16, shortLinger) }

@@ -27,7 +27,7 @@ func (l *Lockstep) Released(now int64) bool {
 	if l.holding > 0 || !l.isQueued {
 		return false
 	}
-	l.notBefore = now + min((now-l.heldAt)/16, shortLinger)
+	l.notBefore = now + shortLingerAfter(now-l.heldAt)
 	return true
 }
 
