@@ -85,8 +85,8 @@ func TestFirstBatchWithoutAcksOutlivesABreak(t *testing.T) {
 	Expect(t, "log", readPartition(r, t), "ab")
 }
 
-// Kafka refuses a batch with acks=0, so Oncegate stops reading. The client must notice that at once, and not only after the
-// backlog is written. Otherwise it would lose all that it sends meanwhile.
+// Oncegate stops reading, as it does when Kafka refuses a batch with acks=0. The client must notice that at once, and not
+// after the backlog is written. Otherwise it would lose all that it sends meanwhile.
 func TestClientWithoutAcksNoticesTheEndAtOnce(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, ByHeader)
