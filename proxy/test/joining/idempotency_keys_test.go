@@ -311,6 +311,7 @@ func TestWithoutAcksTheBacklogComesFirst(t *testing.T) {
 	next.Send(Singles(0, -1, "z")[0])
 	Eventually(t, "the next batch has come", func() bool { return r.Stats().Connections.Load() == 2 })
 	close(release)
-	next.CaughtUp()
+	// The batch may have moved to the first connection, so no response on the next one shows that it is stored.
+	Eventually(t, "both are stored", func() bool { return len(r.Values(t)) == 2 })
 	Expect(t, "log", r.Values(t), "az")
 }
