@@ -45,7 +45,8 @@ func TestBacklogWithoutAcksKeepsItsPlaceAtTheNewLeader(t *testing.T) {
 	tell(other, "z")
 	other.CaughtUp()
 	close(release)
-	newer.CaughtUp()
+	// The batch may have moved to the older connection, so no response on the newer one shows that it is stored.
+	Eventually(t, "all are stored", func() bool { return len(readPartition(r.Rig, t)) == 4 })
 	Expect(t, "log", readPartition(r.Rig, t), "zabc")
 }
 

@@ -2,6 +2,7 @@ package listen_test
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"net"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kafka"
@@ -63,8 +65,9 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 					ByContent(c)
 				}
 			})
+			var unread unreadResponses
 			client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(r.BrokerAddr), kgo.DefaultProduceTopic(Topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-				kgo.MetadataMinAge(50*time.Millisecond), kgo.MetadataMaxAge(200*time.Millisecond))...)
+				kgo.MetadataMinAge(50*time.Millisecond), kgo.MetadataMaxAge(200*time.Millisecond), kgo.Dialer(unread.dial))...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -148,13 +151,49 @@ func TestBrokersChangeUnderAClient(t *testing.T) {
 				t.Errorf("broker 7 was at port %d, and is at %d, from %d on", port, again, r.Config.BrokerBase)
 			}
 			r.Logged(t, "a broker has a new address")
-			checkStored(t, r, int(sent.Load()))
+			excused := 0
+			if name == "stamped" { // without an id, the retry of an unread success is a new message
+				excused = int(unread.count.Load())
+			}
+			checkStored(t, r, int(sent.Load()), excused)
 		})
 	}
 }
 
-// checkStored fails unless each partition holds its records once and in order.
-func checkStored(t *testing.T, r *Rig, sent int) {
+// unreadResponses counts the Produce responses that have reached a client, and that it has not read. franz-go closes its
+// connections to a broker as soon as that is missing from the metadata.
+type unreadResponses struct{ count atomic.Int64 }
+
+func (u *unreadResponses) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+	if err != nil {
+		return nil, err
+	}
+	return &countingConn{TCPConn: conn.(*net.TCPConn), unread: u}, nil
+}
+
+type countingConn struct {
+	*net.TCPConn
+	unread   *unreadResponses
+	produces atomic.Bool
+}
+
+func (c *countingConn) Write(request []byte) (int, error) {
+	c.produces.Store(kmsg.Key(binary.BigEndian.Uint16(request[4:])) == kmsg.Produce)
+	return c.TCPConn.Write(request)
+}
+
+func (c *countingConn) Close() error {
+	// From now on, the kernel refuses what arrives.
+	_, _ = c.CloseRead(), c.CloseWrite()
+	if c.produces.Load() && peer.Unread(c.TCPConn) > 0 {
+		c.unread.count.Add(1)
+	}
+	return c.TCPConn.Close()
+}
+
+// checkStored fails unless each partition holds its records once and in order. Up to excused records may be there twice.
+func checkStored(t *testing.T, r *Rig, sent, excused int) {
 	t.Helper()
 	got := make([][]int, Partitions)
 	for _, record := range r.ReadLog(t, sent) {
@@ -166,7 +205,9 @@ func checkStored(t *testing.T, r *Rig, sent int) {
 		for i := p; i < sent; i += Partitions {
 			want = append(want, i)
 		}
-		if !slices.Equal(got[p], want) {
+		once := slices.Compact(slices.Clone(got[p]))
+		excused -= len(got[p]) - len(once)
+		if !slices.Equal(once, want) || excused < 0 {
 			t.Errorf("partition %d holds %v", p, got[p])
 		}
 	}
