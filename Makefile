@@ -10,7 +10,9 @@ others = $(filter-out $2,$(patsubst github.com/oncegate/oncegate%,.%,$(shell $(G
 PRODUCT := . ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/...
 # These are slow to test, and no record passes through them.
 ACCESSORIES := ./cmd/oncegate/internal/inject ./cmd/oncegate/internal/demo ./cmd/oncegate/internal/ui
-UNITS = $(call others,$(PRODUCT),$(ACCESSORIES))
+# These mostly wait. They begin first, so that no core is idle at the end.
+WAITING := ./cmd/oncegate ./proxy/test/keys ./cmd/oncegate/internal/telemetry ./proxy/test/joining ./internal/store/keystore
+UNITS = $(WAITING) $(call others,$(PRODUCT),$(ACCESSORIES) $(WAITING))
 SUITES = ./test/hostile ./test/differential ./test/security $(ACCESSORIES) \
 	$(call others,./packaging ./test/...,$(foreach p,e2e compat defaults simulate pods,./test/$p ./test/$p/%))
 # These only compute. The race detector would find nothing there, and make their tests many times slower.

@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // newest is the cluster for all tests that don't start their own, and end no broker.
@@ -28,7 +30,12 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	code := gate.Main(m, &binary, "-race")
+	flag.Parse()
+	var buildFlags []string
+	if tier.HasRaceDetector || tier.AreNamed() { // `make test` leaves the race detector to CI
+		buildFlags = []string{"-race"}
+	}
+	code := gate.Main(m, &binary, buildFlags...)
 	if err := writeResults(string(newest.Options.Version)); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1

@@ -163,16 +163,25 @@ const shortTimeout = 250 * time.Millisecond
 
 var allClients = flag.Bool("clients", false, "test the clients of other languages as well")
 
+func TestPlainProducers(t *testing.T) {
+	t.Parallel()
+	testPlainProducers(t, "kafka-go", "payments")
+}
+
+func TestPlainProducersOfMoreLibraries_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	names := []string{"sarama"}
+	if *allClients {
+		names = append(names, "librdkafka", "kafkajs")
+	}
+	testPlainProducers(t, names...)
+}
+
 // The producers send no producer id. Acknowledgements are lost between the brokers and
 // Oncegate, or clients close the connection before Oncegate has answered. Each record must be
 // stored once. An answer that has reached the client's machine counts as delivered, so none is
 // lost there.
-func TestPlainProducers(t *testing.T) {
-	t.Parallel()
-	names := []string{"sarama", "kafka-go", "payments"}
-	if *allClients {
-		names = append(names, "librdkafka", "kafkajs")
-	}
+func testPlainProducers(t *testing.T, names ...string) {
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
 			for _, l := range []foreign.Library{foreign.Librdkafka, foreign.KafkaJS} {

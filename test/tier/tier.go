@@ -17,10 +17,13 @@ import (
 // does with the race detector, if the test's name ends in _NoRace.
 func SkipUnlessNamed(t *testing.T) {
 	t.Helper()
-	if testing.Short() || flag.Lookup("test.run").Value.String() == "" {
+	if !AreNamed() {
 		t.Skip("it is slow: name it with -run, and leave out -short")
 	}
 	if HasRaceDetector && strings.HasSuffix(t.Name(), "_NoRace") {
 		t.Skip("run it without -race")
 	}
 }
+
+// AreNamed reports whether -run selects the tests, and -short is not set. The flags must be parsed.
+func AreNamed() bool { return !testing.Short() && flag.Lookup("test.run").Value.String() != "" }
