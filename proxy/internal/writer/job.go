@@ -76,7 +76,7 @@ func (s *Set) prepareJob(w *Writer, l *link, now int64) {
 	if s.isTooLate(w, now) {
 		return
 	}
-	if at := w.core.NotBefore(&s.lockstep); at > now && w.unheard == 0 {
+	if at := w.core.NotBefore(&s.convoy); at > now && w.unheard == 0 {
 		s.wakeAt(at, now)
 		return
 	}
@@ -94,7 +94,7 @@ func (s *Set) hold(ctx context.Context, w *Writer, now int64) *Job {
 		s.wakeAt(notBefore, now)
 		return nil
 	}
-	s.lockstep.Held(now)
+	s.convoy.Held(now)
 	j := &Job{To: w.Target, Waiting: len(w.core.Parts()), LacksReplicas: w.lacksReplicas, set: s, writer: w, result: make(chan Result, 1)}
 	j.ctx, j.cancel = context.WithCancel(ctx)
 	j.held = make([]*Part, len(held))
@@ -251,7 +251,7 @@ func (j *Job) end(limit int, failure *wire.PartitionResponse) {
 			s.fail(w, *failure)
 		}
 		s.markReady(w)
-		if s.lockstep.Released(s.cfg.Clock.Now()) {
+		if s.convoy.Released(s.cfg.Clock.Now()) {
 			s.markAllReady()
 		}
 	})

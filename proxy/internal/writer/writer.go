@@ -200,7 +200,7 @@ type Set struct {
 
 	isGathering bool      // see Gather
 	gathered    []*Writer // those that wait for its end
-	lockstep    core.Lockstep
+	convoy      core.Convoy
 
 	waitingBytes int
 	wanted       step.Mark // another connection's writer waits for the requests up to here
@@ -305,7 +305,7 @@ func (s *Set) Add(w *Writer, p *Part) {
 		w.busyAt, s.busy = len(s.busy), append(s.busy, w)
 	}
 	if w.job != nil {
-		s.lockstep.Queued()
+		s.convoy.Queued()
 	}
 	w.core.Add(s.describe(part))
 	s.allowRetries(w)

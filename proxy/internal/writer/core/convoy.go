@@ -1,9 +1,9 @@
 package core
 
-// Lockstep keeps a connection's partitions under a rule in step, once its parts have to wait for each other. Responses
+// Convoy keeps a connection's partitions under a rule in step, once its parts have to wait for each other. Responses
 // keep the order of the requests. So if each partition went at its own time, nearly every request would wait for one that
 // has just left, and take two round trips. Partitions that leave together take one and a half.
-type Lockstep struct {
+type Convoy struct {
 	holding   int   // how many writers are between Hold and Release
 	heldAt    int64 // of the first of them
 	isQueued  bool  // a part has come since then that waits for a Release
@@ -11,18 +11,18 @@ type Lockstep struct {
 }
 
 // Queued records that a part has come to a writer whose filter has parts.
-func (l *Lockstep) Queued() { l.isQueued = true }
+func (l *Convoy) Queued() { l.isQueued = true }
 
 // Held records that a writer's Hold has returned parts.
-func (l *Lockstep) Held(now int64) {
+func (l *Convoy) Held(now int64) {
 	if l.holding == 0 {
-		*l = Lockstep{heldAt: now}
+		*l = Convoy{heldAt: now}
 	}
 	l.holding++
 }
 
 // Released records a writer's Release. It reports whether all writers should try again.
-func (l *Lockstep) Released(now int64) bool {
+func (l *Convoy) Released(now int64) bool {
 	l.holding--
 	if l.holding > 0 || !l.isQueued {
 		return false
@@ -33,7 +33,7 @@ func (l *Lockstep) Released(now int64) bool {
 
 // NotBefore returns the time until which a writer waits for the others: two round trips at most. It does not wait if its
 // leader is near, or its batch is full.
-func (w *Writer[T, R]) NotBefore(l *Lockstep) int64 {
+func (w *Writer[T, R]) NotBefore(l *Convoy) int64 {
 	if !l.isQueued || w.roundTrip <= minLingerTrip {
 		return 0
 	}
