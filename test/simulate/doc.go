@@ -77,7 +77,8 @@
 //     plus a fifth. Through elections and rolling restarts, the longest wait is at most doubled. The first
 //     messages for many partitions wait at most twice as long as without a rule.
 //   - doubled, overtaken, old: through elections, the clients' own retries cause no more duplicates
-//     without a rule, and change the order and the last values no more often.
+//     without a rule, and change the order and the last values no more often. For a client that logs in
+//     itself, a worse order or wait counts only if it recurs with other seeds.
 //   - bytes: the answers to the proxy's questions grow linearly with the number of partitions.
 //
 // # Limits

@@ -50,6 +50,25 @@ func TestStreamOrderAfterALeaderHint(t *testing.T) {
 	})
 }
 
+// A client that logs in itself gets a former leader's errors as early as with Kafka alone. Its retries cost round trips, so
+// it waits longer, but on average by less than a half.
+func TestOwnLoginWaitsLittleLongerInAnElection(t *testing.T) {
+	skipIfShort(t)
+	const runs = 12
+	var ratios []float64
+	sum := 0.0
+	for seed := uint64(1); len(ratios) < runs; seed++ {
+		if p := drawHints(seed); p.setting.logins && p.keys.place == noKeys {
+			w := check(t, p, options{})
+			ratio := w.longestWait(0).Seconds() / w.twin(t, p, options{direct: true}).longestWait(0).Seconds()
+			ratios, sum = append(ratios, ratio), sum+ratio
+		}
+	}
+	if sum/runs > 1.5 {
+		t.Errorf("the longest wait is %.2f times that with Kafka alone: %.2f", sum/runs, ratios)
+	}
+}
+
 // A former leader has stored a joined batch, and its parts are retried one by one. After an election, the batch is
 // sent again, and needs no search. Otherwise the search must not read what
 // was written long before, since each MiB takes a round trip. After a kill, only the batch's timestamps say where it is.

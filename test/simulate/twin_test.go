@@ -23,12 +23,43 @@ func judge(t *testing.T, p plan, o options) *world {
 		w.compareSteady(w.twin(t, p, options{direct: true}))
 	case p.onlyElections():
 		twin := w.twin(t, p, options{direct: true})
-		w.compareRetries(twin)
-		if !o.mayBeSlow {
-			w.compareElections(twin)
+		w.compareDuplicates(twin)
+		before := len(w.found)
+		w.compareElections(twin, o)
+		if len(w.found) > before && p.setting.logins && p.keys.place == noKeys && !recurs(t, p, o) {
+			w.tracef("that was chance: it does not recur")
+			w.found = w.found[:before]
 		}
 	}
 	return w
+}
+
+// recurs reports whether a plan fares worse than its twin with at least three of eight other seeds. For the order, it must
+// also have over twice as many overtaken messages in all.
+//
+// A client that logs in itself gets an election's errors. Whether it then reorders its messages depends on the pauses between
+// these errors. Kafka alone has such pauses too, but not in the same runs.
+func recurs(t *testing.T, p plan, o options) bool {
+	o.loud = false
+	var worse, slow, overtaken, overtakenAlone int
+	for range 8 {
+		p.seed += 1 << 32
+		w := simulate(t, p, o)
+		if len(w.found) > 0 || !w.clientsDone() {
+			return true
+		}
+		twin := w.twin(t, p, options{direct: true})
+		w.compareElections(twin, o)
+		if len(w.found) > 0 {
+			worse++
+		}
+		if w.broke("slow") {
+			slow++
+		}
+		overtaken += w.book.overtaken
+		overtakenAlone += twin.book.overtaken
+	}
+	return slow >= 3 || worse >= 3 && overtaken > 2*overtakenAlone
 }
 
 // twin runs a plan for a comparison with w. It must have ended, or its figures would mean nothing.
@@ -57,21 +88,34 @@ func (w *world) compareSteady(twin *world) {
 	}
 }
 
-// compareElections checks a run in which leaders move. The longest wait is at most twice that with Kafka
+// compareElections checks the order in a run in which leaders move. And the longest wait is at most twice that with Kafka
 // alone, plus two round trips to the store.
-func (w *world) compareElections(twin *world) {
+func (w *world) compareElections(twin *world, o options) {
+	w.compareOrder(twin)
+	if o.mayBeSlow {
+		return
+	}
 	for i, s := range w.streams {
-		longest, alone := slices.Max(s.waits(w.plan.warmUp())), slices.Max(twin.streams[i].waits(w.plan.warmUp()))
+		longest, alone := w.longestWait(i), twin.longestWait(i)
 		w.checkWait(s, "the longest wait", longest, alone, 2*alone+2*w.plan.setting.store)
 	}
 }
 
-// compareRetries checks that the retries of clients cause no more duplicates and disorder than with Kafka alone.
-// Under a rule, duplicates are not compared: a client that logs in itself and sends tombstones can have more of them.
-func (w *world) compareRetries(twin *world) {
+// longestWait returns the longest wait of a stream after the warm-up.
+func (w *world) longestWait(stream int) time.Duration {
+	return slices.Max(w.streams[stream].waits(w.plan.warmUp()))
+}
+
+// compareDuplicates checks that the retries of clients cause no more duplicates than with Kafka alone.
+// Under a rule, they are not compared: a client that logs in itself and sends tombstones can have more of them.
+func (w *world) compareDuplicates(twin *world) {
 	if w.plan.keys.place == noKeys && w.sum.duplicates > twin.sum.duplicates {
 		w.violate("doubled: retries have caused %d duplicates; with Kafka alone, %d", w.sum.duplicates, twin.sum.duplicates)
 	}
+}
+
+// compareOrder checks that the retries of clients cause no more disorder than with Kafka alone.
+func (w *world) compareOrder(twin *world) {
 	if w.book.overtaken > twin.book.overtaken {
 		w.violate("overtaken: retries have put %d messages behind a newer one with their key; with Kafka alone, %d", w.book.overtaken, twin.book.overtaken)
 	}

@@ -108,7 +108,7 @@ func detailsOf(version int16, frame []byte, count int) []*wire.Details {
 // respond passes the response for a batch to its writer's core.
 func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now int64) {
 	w := out.writer
-	r := response{Code: a.ErrorCode, Offset: a.BaseOffset, Lost: isLost, NamesLeader: a.NamesLeader(), Rest: a}
+	r := response{Code: a.ErrorCode, Offset: a.BaseOffset, Lost: isLost, Rest: a}
 	if a.Details != nil {
 		for _, e := range a.Details.Partition.ErrorRecords {
 			r.Invalid = append(r.Invalid, e.RelativeOffset)

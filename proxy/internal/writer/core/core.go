@@ -12,7 +12,7 @@
 //   - A first batch goes alone, since a broker without state accepts any sequence number.
 //   - Only its own success, or the log, proves that a batch is stored.
 //   - After an error, nothing is sent until all batches in flight have their responses. Then the oldest one decides.
-//     Only if the client has to find the leader by itself, it gets each error as it comes.
+//     Only if the client has to follow the leader by itself, it gets each error as it comes.
 //   - If a batch is written under a new epoch, so are all after it.
 //   - If the client gets a retriable error, all its parts get it.
 //

@@ -62,7 +62,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	case "respond":
 		code := "NONE"
 		td.MaybeScanArgs(t, "code", &code)
-		r := response{Code: codes[code], Offset: int64(number("offset", -1)), Lost: td.HasArg("lost"), NamesLeader: td.HasArg("names-leader")}
+		r := response{Code: codes[code], Offset: int64(number("offset", -1)), Lost: td.HasArg("lost")}
 		if i := number("blames", -1); i >= 0 {
 			r.Invalid = []int32{int32(i)}
 		}

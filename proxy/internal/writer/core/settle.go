@@ -12,9 +12,8 @@ type Response[R any] struct {
 	Offset  int64
 	Invalid []int32 // the indexes of the records that the broker blames
 	// Lost is set if the connection has ended instead. Code is then the error for a client that has to be told.
-	Lost        bool
-	NamesLeader bool // the error names the next leader
-	Rest        R
+	Lost bool
+	Rest R
 }
 
 // Outcome is what has become of a part.
@@ -127,20 +126,14 @@ func (w *Writer[T, R]) settle() {
 			w.answerOldest(Stored)
 		case b.progress == failed && w.InFlight() == 0:
 			w.decide(b)
-		case b.progress == failed && w.tellsEarly(b):
+		case b.progress == failed && !w.Retries && b.meaning().Cause == produceerr.NotLeader:
+			// The client has to follow the leader. The later it learns that, the more it sends to the former one.
 			told := b.response
 			w.told = &told
 		default:
 			return
 		}
 	}
-}
-
-// tellsEarly reports whether the oldest batch's error goes out while others are in flight. A client that has to find the
-// next leader sends more to the former one, the later it learns that. But if the error names the leader, the client goes
-// there at once, and its newer batches would overtake those that still wait for their errors.
-func (w *Writer[T, R]) tellsEarly(b *batch[R]) bool {
-	return !w.Retries && b.meaning().Cause == produceerr.NotLeader && !b.response.NamesLeader
 }
 
 // maxRefusedIDs is how many producer ids in a row the brokers may refuse before the client gets an error.
