@@ -3,6 +3,7 @@ package wire
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -93,6 +94,12 @@ func Flexible(key, version int16) bool {
 	return known(key, version) && apis[key].flexibleFrom >= 0 && version >= apis[key].flexibleFrom
 }
 
-// OwnCorrelationID is the correlation id of the requests that Oncegate puts between a client's. It is
+// FirstOwnCorrelationID is the lowest correlation id of the requests that Oncegate puts between a client's. It is
 // far from those that clients begin with, since some services also answer requests with acks=0.
-const OwnCorrelationID = 0x4f4e4345
+const FirstOwnCorrelationID = 0x4f000000
+
+var ownRequests atomic.Uint32
+
+// OwnCorrelationID returns the correlation id for such a request. It differs from those of the last 16 million, since a proxy
+// in front of Kafka may find a response's request by it.
+func OwnCorrelationID() int32 { return FirstOwnCorrelationID + int32(ownRequests.Add(1)%(1<<24)) }

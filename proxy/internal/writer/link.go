@@ -153,9 +153,10 @@ func (l *link) ask(req kmsg.Request, reply func(kmsg.Response)) {
 		reply(nil)
 		return
 	}
-	request := wire.AppendRequest(make([]byte, frame.LengthPrefix), wire.OwnCorrelationID, l.set.client.Name(), req)
+	id := wire.OwnCorrelationID()
+	request := wire.AppendRequest(make([]byte, frame.LengthPrefix), id, l.set.client.Name(), req)
 	frame.SetLength(request)
-	l.post(&flight{correlationID: wire.OwnCorrelationID, reply: func(response []byte) {
+	l.post(&flight{correlationID: id, reply: func(response []byte) {
 		resp, err := wire.DecodeResponse(req.Key(), req.GetVersion(), bytes.Clone(response))
 		if err != nil {
 			resp = nil

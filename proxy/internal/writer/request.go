@@ -180,7 +180,7 @@ func (s *Set) ownRequest(l *link, f *flight) []byte {
 		req.TimeoutMillis = max(req.TimeoutMillis, out.first.TimeoutMillis)
 		size += len(out.records) + 16
 	}
-	f.version, f.correlationID, f.chunk = req.Version, wire.OwnCorrelationID, frame.NewChunk(size+len(name))
+	f.version, f.correlationID, f.chunk = req.Version, wire.OwnCorrelationID(), frame.NewChunk(size+len(name))
 	request := wire.AppendRequest(f.chunk.Bytes()[:frame.LengthPrefix], f.correlationID, name, req)
 	frame.SetLength(request)
 	for i := range f.batches {

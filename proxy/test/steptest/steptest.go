@@ -158,7 +158,7 @@ func (c *Conn) RoundTrip(req kmsg.Request) func() ([]byte, error) {
 		resp = c.world.defaultResponse(req)
 	}
 	resp.SetVersion(req.GetVersion())
-	return func() ([]byte, error) { return wire.AppendResponse(nil, wire.OwnCorrelationID, resp), nil }
+	return func() ([]byte, error) { return wire.AppendResponse(nil, wire.OwnCorrelationID(), resp), nil }
 }
 
 func (w *World) defaultResponse(req kmsg.Request) kmsg.Response {

@@ -28,7 +28,7 @@ func RoundTrip(ctx context.Context, conn net.Conn, clientID string, req kmsg.Req
 	}
 	stop := context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	const correlation = 1
+	const correlation = 1 << 30 // a client's first requests may be in flight beside this one
 	if _, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, correlation)); err != nil {
 		return nil, err
 	}

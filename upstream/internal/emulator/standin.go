@@ -214,7 +214,7 @@ func (s *standIn) exchange(request []byte) ([]byte, error) {
 
 // ask sends a request of Oncegate's own.
 func (s *standIn) ask(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
-	const correlationID = wire.OwnCorrelationID
+	correlationID := wire.OwnCorrelationID()
 	request := wire.AppendRequest(make([]byte, prefix), correlationID, s.cfg.ClientID, req)
 	binary.BigEndian.PutUint32(request, uint32(len(request)-prefix))
 	resp, err := s.exchange(request)

@@ -24,7 +24,7 @@ func TestClientLeavesDuringAQuestion(t *testing.T) {
 				go io.Copy(client, server)
 				for request, err := ReadFrame(client); err == nil; request, err = ReadFrame(client) {
 					h, _ := wire.ParseRequestHeader(request)
-					if h.CorrelationID == wire.OwnCorrelationID && string(h.ClientID) == "test" {
+					if h.CorrelationID >= wire.FirstOwnCorrelationID && string(h.ClientID) == "test" {
 						asked <- struct{}{}
 						io.Copy(io.Discard, client)
 						return

@@ -286,7 +286,7 @@ func (r *requestReader) enqueueAnswered(p *pending) {
 // roundTrip sends a request of Oncegate's own over the session's connection. await waits for the
 // response.
 func (r *requestReader) roundTrip(req kmsg.Request) (await func() ([]byte, error)) {
-	const correlationID = wire.OwnCorrelationID
+	correlationID := wire.OwnCorrelationID()
 	request := wire.AppendRequest(make([]byte, frame.LengthPrefix), correlationID, r.s.client.Name(), req)
 	frame.SetLength(request)
 
