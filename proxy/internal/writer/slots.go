@@ -1,6 +1,8 @@
 package writer
 
 import (
+	"slices"
+
 	"github.com/oncegate/oncegate/internal/kafka/sequence"
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
@@ -72,22 +74,35 @@ func (j *Job) NewSlot() (slot core.Stamp, err error) {
 	}
 }
 
-// takeSlot takes the next slot of the writer's producer id, or else of the set's newest.
+// keptSlotProducers is how many producer ids a writer keeps for its slots. If other Oncegates write the same ids, a job
+// often needs a slot while it has not filled its last one yet.
+const keptSlotProducers = 3
+
+// takeSlot takes the next slot of one of the writer's producer ids, or else of the set's newest.
 func (j *Job) takeSlot() (slot core.Stamp, ok bool) {
 	s, w, at := j.set, j.writer, slotsOf{j.To.TopicID, j.To.Index}
-	for _, p := range []*producer{w.slotProducer, s.slotProducer} {
-		if p == nil {
-			continue
-		}
+	take := func(p *producer, isKept bool) bool {
 		next := p.slots[at]
 		// A topic id proves that the cluster is still the one that has stored the earlier slots.
-		isUsable := next.first > 0 && p == w.slotProducer || p == j.leased || s.isValid(p) && len(p.slots) < maxLeft
-		if isUsable && !next.isTaken {
-			w.slotProducer, p.slots[at] = p, nextSlot{next.first, true}
-			return core.Stamp{ProducerID: p.ID, Epoch: p.Epoch, First: next.first}, true
+		isUsable := next.first > 0 && isKept || p == j.leased || s.isValid(p) && len(p.slots) < maxLeft
+		if !isUsable || next.isTaken {
+			return false
+		}
+		p.slots[at] = nextSlot{next.first, true}
+		slot = core.Stamp{ProducerID: p.ID, Epoch: p.Epoch, First: next.first}
+		return true
+	}
+	for _, p := range w.slotProducers {
+		if take(p, true) {
+			return slot, true
 		}
 	}
-	return slot, false
+	if s.slotProducer == nil || !take(s.slotProducer, false) {
+		return slot, false
+	}
+	w.slotProducers = slices.Insert(w.slotProducers, 0, s.slotProducer)
+	w.slotProducers = w.slotProducers[:min(len(w.slotProducers), keptSlotProducers)]
+	return slot, true
 }
 
 // PassSlot records that a slot holds so many records. With 0, it gives back a slot from NewSlot for which nothing
@@ -95,10 +110,12 @@ func (j *Job) takeSlot() (slot core.Stamp, ok bool) {
 func (j *Job) PassSlot(partition int32, slot core.Stamp, records int32) {
 	j.set.conn.Lock()
 	defer j.set.conn.Unlock()
-	p, at := j.writer.slotProducer, slotsOf{j.To.TopicID, partition}
-	if p == nil || p.ID != slot.ProducerID || p.slots[at] != (nextSlot{slot.First, true}) {
+	kept, at := j.writer.slotProducers, slotsOf{j.To.TopicID, partition}
+	i := slices.IndexFunc(kept, func(p *producer) bool { return p.ID == slot.ProducerID })
+	if i < 0 || kept[i].slots[at] != (nextSlot{slot.First, true}) {
 		return
 	}
+	p := kept[i]
 	p.slots[at] = nextSlot{first: sequence.Add(slot.First, records)}
 	if slot.First == 0 && records > 0 {
 		p.storedIn[j.To.Topic], p.checked = true, 0

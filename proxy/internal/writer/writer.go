@@ -149,10 +149,10 @@ type Writer struct {
 	core core.Writer[*Part, wire.PartitionResponse]
 	route
 
-	producer     *producer // nil before the first epoch
-	slotProducer *producer // nil before the first slot
-	job          *Job      // nil unless the filter has parts
-	handles      uint64    // topics.Table.Version when the topic's handle was looked up
+	producer      *producer   // nil before the first epoch
+	slotProducers []*producer // the newest first
+	job           *Job        // nil unless the filter has parts
+	handles       uint64      // topics.Table.Version when the topic's handle was looked up
 
 	added, answered uint64 // parts so far; a part counts as answered once Done has returned
 	unheard         int    // how many parts in the core have a client that uses acks=0
