@@ -11,37 +11,37 @@ type Convoy struct {
 }
 
 // Queued records that a part has come to a writer whose filter has parts.
-func (l *Convoy) Queued() { l.isQueued = true }
+func (c *Convoy) Queued() { c.isQueued = true }
 
 // Held records that a writer's Hold has returned parts.
-func (l *Convoy) Held(now int64) {
-	if l.holding == 0 {
-		*l = Convoy{heldAt: now}
+func (c *Convoy) Held(now int64) {
+	if c.holding == 0 {
+		*c = Convoy{heldAt: now}
 	}
-	l.holding++
+	c.holding++
 }
 
 // Released records a writer's Release. It reports whether all writers should try again.
-func (l *Convoy) Released(now int64) bool {
-	l.holding--
-	if l.holding > 0 || !l.isQueued {
+func (c *Convoy) Released(now int64) bool {
+	c.holding--
+	if c.holding > 0 || !c.isQueued {
 		return false
 	}
-	l.notBefore = now + shortLingerAfter(now-l.heldAt)
+	c.notBefore = now + shortLingerAfter(now-c.heldAt)
 	return true
 }
 
 // NotBefore returns the time until which a writer waits for the others: two round trips at most. It does not wait if its
 // leader is near, or its batch is full.
-func (w *Writer[T, R]) NotBefore(l *Convoy) int64 {
-	if !l.isQueued || w.roundTrip <= minLingerTrip {
+func (w *Writer[T, R]) NotBefore(c *Convoy) int64 {
+	if !c.isQueued || w.roundTrip <= minLingerTrip {
 		return 0
 	}
 	if _, isFull := w.joinable(w.Waiting()); isFull {
 		return 0
 	}
-	if l.holding > 0 {
-		return l.heldAt + 2*w.roundTrip
+	if c.holding > 0 {
+		return c.heldAt + 2*w.roundTrip
 	}
-	return l.notBefore
+	return c.notBefore
 }
