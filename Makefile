@@ -64,7 +64,7 @@ more: $(SPARE) $(MORE) ## what CI runs after `make test`, except the image
 
 long: more-tools ## by hand: the tests that end in _Long; needs root
 	@rm -f $(NOT_RUN_FILE)
-	@$(TEST) -run _Long ./dedup/stamp
+	@$(TEST) -run _Long ./dedup/stamp ./proxy/test/keys
 	@$(RACE) -p 2 -run _Long ./test/hostile ./test/java ./test/kafka ./test/security
 	@$(RACE) -p 1 -run _Long $(ALONE)
 	@$(NOT_RUN)

@@ -106,6 +106,8 @@ type Findings struct {
 	token  uint64         // for its marks
 	old    map[uint64]int // by record key: the index of its last old record
 	ending map[uint64]int // by record key: the index of a new value that ends its mark
+
+	rewritten map[uint64]int // by record key: the index of its last record that is stored again, or was unresolved
 }
 
 // Memory holds what only one process knows.
@@ -116,6 +118,7 @@ type Memory struct {
 	unsettled  recent.Map[ID, scope]       // failed records whose offset an entry still waits for
 	unresolved recent.Map[ID, struct{}]    // see NoteUnresolved
 	firsts     recent.Map[entryKey, int64] // see overtaken.go
+	rewrites   recent.Map[entryKey, rewrite]
 }
 
 // NewMemory returns a memory for at least the newest size entries of each kind, and at most twice as many. It numbers
@@ -123,6 +126,7 @@ type Memory struct {
 func NewMemory(size int, start uint64) *Memory {
 	m := &Memory{count: start, values: newEntries[value](size)}
 	m.failed.Min, m.unsettled.Min, m.unresolved.Min, m.firsts.Min = size, size, size, size
+	m.rewrites.Min = size
 	return m
 }
 
@@ -138,19 +142,28 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 			continue
 		}
 		cause, isAgain := f.followsOld(i, &inBatch)
+		if !isAgain && m.followsRewrite(f, i) {
+			cause, isAgain = AfterOldValue, true
+		}
 		if why, afterValue := m.checkValues(f, i, isAgain, &inBatch); afterValue {
 			cause, isAgain = why, true
 		}
 		if isAgain {
 			f.Again = append(f.Again, Again{Index: i, Cause: cause})
+			r.Slot = 0 // it lands after what is still pending there
+
 			if r.Deletes { // for the records after it, it is written like any other tombstone
 				r.State = New
 			}
 		} else {
 			m.watchOvertaken(f, i)
 		}
+		isUnresolved := m.unresolved.Has(r.ID)
+		if isAgain || isUnresolved {
+			put(&f.rewritten, r.RecordKey, i)
+		}
 		isKnown, isUnchecked := inBatch.isKnown(i), r.ID == ID{} && b.Sender != 0
-		f.noteRecord(i, isAgain || r.Deletes || isUnchecked || !isKnown && m.unresolved.Has(r.ID), isKnown)
+		f.noteRecord(i, isAgain || r.Deletes || isUnchecked || !isKnown && isUnresolved, isKnown)
 	}
 	return f
 }
@@ -176,6 +189,7 @@ func (w Written) endOf(i int) int64 {
 func (m *Memory) Stored(f *Findings, w Written) []Change {
 	m.storeValues(f, w)
 	m.storeFirsts(f, w)
+	m.storeRewrites(f, w)
 	if w.End > 0 {
 		m.values.noteStored(f.batch.Partition, f.number, w.End)
 	}

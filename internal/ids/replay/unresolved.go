@@ -29,5 +29,9 @@ func (m *Memory) FindAfterUnresolved(earlier *Findings, b Batch) *Findings {
 		put(&earlier.old, recordKey, max(i, earlier.old[recordKey]))
 		delete(earlier.ending, recordKey)
 	}
+	for recordKey, i := range found.rewritten {
+		put(&earlier.rewritten, recordKey, max(i, earlier.rewritten[recordKey]))
+		earlier.batch.Records[i].Slot = 0 // it lands after what is still pending there
+	}
 	return earlier
 }

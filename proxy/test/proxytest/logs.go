@@ -63,12 +63,17 @@ func (r *Rig) Values(t *testing.T) (all string) {
 
 // Values returns the values in partition 0, joined.
 func (c *Client) Values() (all string) {
+	for _, r := range c.Records() {
+		all += string(r.Value)
+	}
+	return all
+}
+
+// Records returns the records in the first MiB of partition 0.
+func (c *Client) Records() []*kgo.Record {
 	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	req.Version, part.PartitionMaxBytes = 11, 1<<20
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: Topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 	got, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, &c.Ask(req).(*kmsg.FetchResponse).Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-	for _, r := range got.Records {
-		all += string(r.Value)
-	}
-	return all
+	return got.Records
 }

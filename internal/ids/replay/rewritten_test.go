@@ -1,0 +1,30 @@
+package replay
+
+import "testing"
+
+// A producer's retry with the sequence number 1 is stored again at offset 9, after another producer's tombstone.
+func TestRetryWithoutAnIDFollowsARewrite(t *testing.T) {
+	for name, c := range map[string]struct {
+		by        Stamp
+		recordKey uint64
+		from      int64
+		isAgain   bool
+	}{
+		"its next record":           {Stamp{ProducerID: 7, Sequence: 2}, 1, 2, true},
+		"one whose offset is lost":  {Stamp{ProducerID: 7, Sequence: 2}, 1, NoOffset, true},
+		"one that lies after it":    {Stamp{ProducerID: 7, Sequence: 2}, 1, 10, false},
+		"an earlier record":         {Stamp{ProducerID: 7, Sequence: 0}, 1, 0, false},
+		"another record key":        {Stamp{ProducerID: 7, Sequence: 2}, 2, 2, false},
+		"another producer's record": {Stamp{ProducerID: 8, Sequence: 2}, 1, 2, false},
+	} {
+		m := NewMemory(10, 100)
+		first := Record{RecordKey: 1, ID: ID{1}, State: Stored, From: 1, Mark: Mark{End: 5, By: Stamp{ProducerID: -1}}}
+		found := m.FindRepeats(Batch{By: Stamp{ProducerID: 7, Sequence: 1}, Records: []Record{first}})
+		m.Stored(found, Written{End: 10, OffsetOf: func(int) int64 { return 9 }})
+
+		retry := Record{RecordKey: c.recordKey, ID: ID{2}, Deletes: true, State: Stored, From: c.from}
+		if isAgain := m.FindRepeats(Batch{By: c.by, Records: []Record{retry}}).Again != nil; isAgain != c.isAgain {
+			t.Errorf("%s: stored again is %v", name, isAgain)
+		}
+	}
+}
