@@ -265,3 +265,9 @@ func TestDelayedAttemptIsFenced(t *testing.T) {
 func TestRetriedValueFollowsItsTombstone(t *testing.T) {
 	check(t, drawHidden(161), options{})
 }
+
+// After an election, a joined batch needs several turns, and is halved because of a value without an id. A tombstone before
+// that value must not be written first, since each of the next jobs would write it again.
+func TestJobIsHalvedBeforeItWritesATombstone(t *testing.T) {
+	check(t, drawElections(227), options{mayBeSlow: true})
+}

@@ -45,7 +45,7 @@ type KeyStore interface {
 	Withdraw(kb *Batch)
 	// CloseSlot closes the slot if it has no writers, and reports whether it is closed.
 	CloseSlot(ctx context.Context, kb *Batch) (closed bool, err error)
-	// Release frees the ids that a rejected batch has claimed for its NewSlot.
+	// Release frees the ids that a batch has claimed for its NewSlot, and will not write there.
 	Release(ctx context.Context, kb *Batch)
 	// Abandon frees the ids that the batch should write into a slot that it can't reach. It returns their number.
 	Abandon(kb *Batch) int

@@ -242,8 +242,11 @@ func (j *job) mustHalve() bool {
 	case v.Claim != nil && v.Claim == kb.NewClaim && v.LeavesStep(kb.BaseSequence): // the stored sequence numbers would no longer match
 		j.store.Refused(kb)
 		return true
-	case !j.isLastTurn() && j.isOwn(v.Claim) && j.writesValueWithoutID(): // if a later turn is refused, it would be written again
-		j.store.Refused(kb)
+	case !j.isLastTurn() && j.isOwn(v.Claim) && slices.ContainsFunc(kb.WithoutID, j.writes) && j.hasValueWithoutID():
+		// If a later turn is refused, such a value would be written again. And the next job would not know of a tombstone that
+		// was written before the halving.
+		j.store.Withdraw(kb)
+		j.store.Release(j.ctx, kb) // pending ids would make the next jobs take turns, too
 		return true
 	}
 	return false
@@ -254,12 +257,20 @@ func (j *job) isOwn(c *keys.Claim) bool {
 	return c == j.kb.NewClaim || slices.Contains(j.slots, c.Slot)
 }
 
-// writesValueWithoutID reports whether the verdict writes a record that has no id, and is no tombstone.
+// hasValueWithoutID reports whether the batch has a record that has no id, and is no tombstone.
+func (j *job) hasValueWithoutID() bool {
+	return slices.ContainsFunc(j.kb.WithoutID, func(l records.Lacking) bool { return !l.Tombstone })
+}
+
+// writesValueWithoutID reports whether the verdict writes such a record.
 func (j *job) writesValueWithoutID() bool {
-	return slices.ContainsFunc(j.kb.WithoutID, func(l records.Lacking) bool {
-		_, isWritten := slices.BinarySearch(j.kb.Verdict.Write, l.Record)
-		return isWritten && !l.Tombstone
-	})
+	return slices.ContainsFunc(j.kb.WithoutID, func(l records.Lacking) bool { return j.writes(l) && !l.Tombstone })
+}
+
+// writes reports whether the verdict writes a record that has no id.
+func (j *job) writes(l records.Lacking) bool {
+	_, isWritten := slices.BinarySearch(j.kb.Verdict.Write, l.Record)
+	return isWritten
 }
 
 // wouldOvertakeRecordWithoutID reports whether a verdict would write records ahead of an earlier record that has no id.
