@@ -42,6 +42,9 @@ type outbox struct {
 const (
 	MaxUnconfirmed      = 32
 	maxUnconfirmedBytes = 96 << 10
+	// If all sessions together keep more than crowdedBytes, each asks sooner. Fresh memory would cost more than that.
+	crowdedBytes       = 1 << 20
+	crowdedUnconfirmed = 3
 	// All sessions together may use 1/UnconfirmedShare of the memory budget for this. Beyond that,
 	// responses count as arrived.
 	UnconfirmedShare = 8
@@ -205,7 +208,11 @@ func (o *outbox) hasMoreUnconfirmedThan(requests, bytes int) bool {
 // together have used half of their share.
 func (o *outbox) forgetIfMany() {
 	o.s.mu.Lock()
-	many := o.hasMoreUnconfirmedThan(MaxUnconfirmed, maxUnconfirmedBytes) || o.s.cfg.remembered.Load() > o.s.cfg.Budget.Size()/UnconfirmedShare/2
+	limit, ofAll := MaxUnconfirmed, o.s.cfg.remembered.Load()
+	if ofAll > crowdedBytes {
+		limit = crowdedUnconfirmed
+	}
+	many := o.hasMoreUnconfirmedThan(limit, maxUnconfirmedBytes) || ofAll > o.s.cfg.Budget.Size()/UnconfirmedShare/2
 	o.s.mu.Unlock()
 	if many {
 		o.forgetArrived()
