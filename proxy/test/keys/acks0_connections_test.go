@@ -89,21 +89,28 @@ func TestFirstBatchWithoutAcksOutlivesABreak(t *testing.T) {
 // after the backlog is written. Otherwise it would lose all that it sends meanwhile.
 func TestClientWithoutAcksNoticesTheEndAtOnce(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, ByHeader)
-	c := r.Dial(t)
-	tell(c, "a")
-	c.CaughtUp()
-	held, release := r.HoldOne(kmsg.Produce)
-	defer release()
-	tell(c, "b")
-	<-held
-	r.SessionOf(t, c).Client().Conn.StopReading()
-	var err error
-	Eventually(t, "a write fails", func() bool {
-		_, err = c.Conn.Write([]byte{0})
-		return err != nil
-	})
-	Expect(t, "it fails only at its deadline", errors.Is(err, os.ErrDeadlineExceeded), false)
+	for name, asks := range map[string]bool{"it only writes": false, "it waits for metadata": true} {
+		t.Run(name, func(t *testing.T) {
+			r := NewRig(t, ByHeader)
+			c := r.Dial(t)
+			tell(c, "a")
+			c.CaughtUp()
+			held, release := r.HoldOne(kmsg.Produce)
+			defer release()
+			tell(c, "b")
+			<-held
+			if asks {
+				c.Send(kmsg.NewPtrMetadataRequest())
+			}
+			r.SessionOf(t, c).Client().Conn.StopReading()
+			var err error
+			Eventually(t, "a write fails", func() bool {
+				_, err = c.Conn.Write([]byte{0})
+				return err != nil
+			})
+			Expect(t, "it fails only at its deadline", errors.Is(err, os.ErrDeadlineExceeded), false)
+		})
+	}
 }
 
 // A client with acks=0 moves to another broker, sends a request for two partitions, and closes that connection. Its writers

@@ -3,6 +3,7 @@ package relay
 import (
 	"time"
 
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 )
 
@@ -114,7 +115,8 @@ func (s *Session) hasClosed() bool {
 }
 
 // tellToStop half-closes the connection of a client with acks=0. Most clients then close their side, and
-// keep their next batches for another connection. It does nothing while the client still waits for responses.
+// keep their next batches for another connection. It does nothing while the client waits for a response
+// that it can't simply ask for again.
 func (r *requestReader) tellToStop() {
 	half, ok := r.s.socket.(peer.HalfCloser)
 	if !ok || r.stop.halfClosed || r.s.out.produced.Load() {
@@ -122,7 +124,8 @@ func (r *requestReader) tellToStop() {
 	}
 	r.s.mu.Lock()
 	for i := range r.s.pending.size {
-		ok = ok && (r.s.pending.at(i).isInternal() || r.s.pending.at(i).Acks0)
+		p := r.s.pending.at(i)
+		ok = ok && (p.isInternal() || p.Acks0 || wire.IsAskedAgain(p.key))
 	}
 	r.s.mu.Unlock()
 	if ok {
