@@ -31,7 +31,8 @@ func (s *Set) await(isDone func() bool) error {
 }
 
 // A connection's parts that wait may take so many bytes. The rest of a backlog waits at the client, as it does
-// without Oncegate. A carrier has the higher limit, since requests that wait in several sockets have no order.
+// without Oncegate. A carrier has the higher limit, since requests that wait in several sockets have no order. So has
+// a connection with acks=0 once a partition has lacked a leader.
 const (
 	maxWaitingNear = 256 << 10
 	maxWaitingFar  = 4 << 20
@@ -50,7 +51,7 @@ func (s *Set) AwaitRoom() error {
 }
 
 func (s *Set) hasRoom() bool {
-	return s.waitingBytes < maxWaitingNear || (s.isFar || s.isCarrier) && s.waitingBytes < maxWaitingFar
+	return s.waitingBytes < maxWaitingNear || (s.isFar || s.readsAhead) && s.waitingBytes < maxWaitingFar
 }
 
 // isTooLate reports whether a shutdown has no time for another batch. One that is in flight at the deadline may be
@@ -203,6 +204,7 @@ func (s *Set) ClientGone() (busy []*Writer) {
 		}
 	}
 	if hasGivenUp && !hasUnheard {
+		s.hasGivenUp.Store(true)
 		s.abandon()
 	}
 	for _, w := range s.writers {
@@ -215,6 +217,9 @@ func (s *Set) ClientGone() (busy []*Writer) {
 	}
 	return busy
 }
+
+// HasGivenUp reports whether the client has closed its connection because a broker was silent. Any goroutine may call it.
+func (s *Set) HasGivenUp() bool { return s.hasGivenUp.Load() }
 
 // Settle does what follows from ClientGone or HomeLost. The lock is not held.
 func (s *Set) Settle() {

@@ -128,7 +128,7 @@ func (s *Set) Carrying(to Target, known *topics.Table) *Writer {
 	if w.Version != to.Version || s.client.Topics != known {
 		return nil
 	}
-	s.isCarrier = true
+	s.readsAhead = true
 	return w
 }
 

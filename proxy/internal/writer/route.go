@@ -291,10 +291,11 @@ func (s *Set) learn(meta *kmsg.MetadataResponse, matches func(*Writer) bool) {
 			case code != wire.None || p == nil:
 				s.failUnlessInFlight(w, code)
 			case meta.Version >= withLeaderEpochs && p.LeaderEpoch < w.leaderEpoch && w.attempts < maxStaleLookups:
+			case s.follow(w, p, meta):
+			case w.unheard > 0: // its parts wait for a leader, and must leave room for those of other partitions
+				s.readsAhead = true
 			default:
-				if !s.follow(w, p, meta) && w.unheard == 0 {
-					leaderless = append(leaderless, w)
-				}
+				leaderless = append(leaderless, w)
 			}
 		}
 	}
@@ -374,13 +375,16 @@ const (
 )
 
 // Watch must be called once a second. It asks whether silent leaders have been replaced, gives up, and closes the
-// links that are of no more use.
+// links that are of no more use. It also keeps a connection to the client's broker ready for other sets.
 func (s *Set) Watch(now int64) {
 	if !s.IsUsed() {
 		return
 	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
+	if e := s.client.Endpoint; s.isFar && e.NeedsStandby() && !s.cfg.Cluster.Guarded() && !s.client.SASLPassthrough.Load() {
+		s.background(func() { e.StandBy(s.ctx) })
+	}
 	if len(s.busy) == 0 && len(s.links) == 0 {
 		return
 	}

@@ -187,6 +187,7 @@ type Set struct {
 	swept      int     // how many writers the last sweep has left
 	used       atomic.Bool
 	hasUnheard atomic.Bool // a part with acks=0 was added
+	hasGivenUp atomic.Bool // see HasGivenUp
 
 	busy  []*Writer // those that have parts
 	ready []*Writer // those that may be able to send
@@ -208,7 +209,7 @@ type Set struct {
 	isWatched    bool      // the goroutine that reads the requests waits for a change
 	awaitsEnd    bool      // somebody waits until the writers are done
 	isFar        bool      // Kafka is far away
-	isCarrier    bool      // another connection of the client has asked it to take a part; see Carrying
+	readsAhead   bool      // it takes a longer backlog with acks=0; see hasRoom
 	storedAt     int64     // when the last part was stored
 	posted       bool      // FlushSoon has to be called
 	mustGiveUp   bool      // GiveUp has to be called

@@ -37,6 +37,7 @@ type Endpoint struct {
 	generation atomic.Uint32
 	open       atomic.Int32  // sessions that are connected to it
 	first      atomic.Uint32 // index of the bootstrap address that worked last
+	isSlow     atomic.Bool   // the last new connection has taken long; see standby.go
 }
 
 // Versions holds the newest version of each request that a broker accepts.
@@ -139,10 +140,20 @@ func (e *Endpoint) DialAhead(ctx context.Context, requests []byte) (conn net.Con
 // dialAddr connects to an address and asks for the cluster id. If clients log in to the brokers
 // themselves, Oncegate can't ask.
 func (e *Endpoint) dialAddr(ctx context.Context, addr string, requests []byte) (net.Conn, error) {
-	conn, err := e.kafka.Dialer.Dial(ctx, addr)
+	if standby := e.kafka.standbys.take(addr); standby != nil {
+		if conn, err := e.greet(ctx, standby, addr, requests); err == nil { // the broker may have closed it
+			return conn, nil
+		}
+	}
+	conn, err := e.dialNew(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
+	return e.greet(ctx, conn, addr, requests)
+}
+
+// greet does the work of dialAddr on an open connection.
+func (e *Endpoint) greet(ctx context.Context, conn net.Conn, addr string, requests []byte) (net.Conn, error) {
 	e.kafka.Cluster.Reached(addr)
 	ahead := &followed{Conn: conn, rest: requests}
 	if !e.kafka.Cluster.Guarded() {

@@ -19,6 +19,7 @@ type Kafka struct {
 	Log       *zap.Logger
 
 	topics   atomic.Pointer[topics.Table]
+	standbys standbys
 	mu       sync.Mutex
 	lastDial dialResult
 }

@@ -78,6 +78,9 @@ func (c conn) Respond(p *step.Request, response []byte) {
 	s.responseCount++
 	s.watch.Answer(s.cfg.Clock, p)
 	p.Response, p.IsAnswered = response, true
+	if p.Acks0 { // it has no response, so it need not wait for older requests
+		s.pending.moveToFront(func(other *pending) bool { return &other.Request == p })
+	}
 	s.out.bufferReady()
 	inputDone := s.inputDone
 	s.mu.Unlock()

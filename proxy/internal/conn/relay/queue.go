@@ -161,6 +161,19 @@ func (q *queue[T]) push(p T) {
 // at returns the i-th oldest element.
 func (q *queue[T]) at(i int) T { return q.ring[(q.head+i)&(len(q.ring)-1)] }
 
+// moveToFront makes the first element that matches the oldest one. The others keep their order.
+func (q *queue[T]) moveToFront(matches func(T) bool) {
+	for i := range q.size {
+		if p := q.at(i); matches(p) {
+			for n := i; n > 0; n-- {
+				q.ring[(q.head+n)&(len(q.ring)-1)] = q.at(n - 1)
+			}
+			q.ring[q.head] = p
+			return
+		}
+	}
+}
+
 func (q *queue[T]) pop() T {
 	p := q.ring[q.head]
 	clear(q.ring[q.head:][:1])
