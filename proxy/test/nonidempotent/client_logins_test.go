@@ -124,6 +124,34 @@ func TestValueInDoubtWaitsForItsRetry(t *testing.T) {
 	Expect(t, "retry", alice.Produce(older), []Answer{{0, 0, 1}})
 }
 
+// The same holds for the parts of a joined batch, if the client may read.
+func TestJoinedBatchInDoubtWaitsForItsRetries(t *testing.T) {
+	t.Parallel()
+	r, _ := PassingRig(t)
+	c := r.As(t, "root", "cherry")
+	request := func(words string) *kmsg.ProduceRequest { return Valued{Words: words}.Request(9, -1) }
+	all := []*kmsg.ProduceRequest{request("a=1"), request("a=2"), request("a=3")}
+	var produces atomic.Int32
+	release := make(chan struct{})
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		if produces.Add(1) == 1 { // a first batch goes alone, so the others are joined
+			fake.Hold(r.Broker, release)
+			return nil, nil, false
+		}
+		return LostAppend(req), nil, true
+	})
+	c.SendAtOnce(all)
+	queued := func(s *Session) int { return s.Counts().Queued }
+	Eventually(t, "all have arrived", func() bool { return produces.Load() == 1 && r.Sum(queued) == len(all) })
+	close(release)
+	for i, code := range []int16{0, wire.NotLeaderOrFollower, wire.NotLeaderOrFollower} {
+		Expect(t, "first attempt", AnswersOf(c.Receive(all[i], c.Next-2+int32(i)))[0].Code, code)
+	}
+	for i, req := range []*kmsg.ProduceRequest{request("a=4"), all[1], all[2]} {
+		Expect(t, "a newer value, and the retries", c.Produce(req), []Answer{{0, 0, int64(1 + i)}})
+	}
+}
+
 func remakeTopic(t *testing.T, root *Client) {
 	t.Helper()
 	remove := kmsg.NewPtrDeleteTopicsRequest()

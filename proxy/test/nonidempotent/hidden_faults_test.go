@@ -153,6 +153,38 @@ func TestBacklogOfAClientThatGivesUp(t *testing.T) {
 	}
 }
 
+// A client gives up on a silent broker, which stores nothing. If it retries, its batches in doubt go first. Otherwise it has
+// reported them as failed, and they must not be stored unasked.
+func TestBatchesOfAClientThatGaveUpWaitForARetry(t *testing.T) {
+	t.Parallel()
+	for next, log := range map[string]string{"x": "wx", "b": "wab"} {
+		t.Run(next, func(t *testing.T) {
+			InBubble(t, func(t *testing.T, b *Bubble) {
+				broker := b.NewBroker()
+				var isSilent atomic.Bool
+				addr := b.ListenBefore(broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+					if x.Key != kmsg.Produce || !isSilent.Load() {
+						x.Pass()
+					}
+				}))
+				r := b.NewRigBefore(broker, []string{addr}, Patient)
+				r.BrokerAddr = r.Addr().String()
+				c := r.Dial(t)
+				c.WarmUp()
+				isSilent.Store(true)
+				c.SendAtOnce(Singles(-1, -1, "a b"))
+				time.Sleep(3 * time.Second)
+				c.Conn.Close()
+				r.AwaitSessions(t, 0)
+				isSilent.Store(false)
+				c = r.Dial(t)
+				Expect(t, "error", c.Produce(Singles(-1, -1, next)[0])[0].Code, 0)
+				Expect(t, "log", c.Values(), log)
+			})
+		})
+	}
+}
+
 // No broker leads for longer than Oncegate tries for other clients. One with acks=0 can't send again.
 func TestLongOutageWithoutAcks(t *testing.T) {
 	t.Parallel()

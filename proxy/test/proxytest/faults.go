@@ -182,10 +182,15 @@ func (r *Rig) FailNext(l *LyingRig, code int16, stored bool) {
 // that lacks it.
 func (r *Rig) LoseNextAppend() {
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		resp := Refusal(req, wire.NotLeaderOrFollower).(*kmsg.ProduceResponse)
-		resp.Topics[0].Partitions[0].BaseOffset = 1
-		return resp, nil, true
+		return LostAppend(req), nil, true
 	})
+}
+
+// LostAppend returns the answer of LoseNextAppend.
+func LostAppend(req kmsg.Request) kmsg.Response {
+	resp := Refusal(req, wire.NotLeaderOrFollower).(*kmsg.ProduceResponse)
+	resp.Topics[0].Partitions[0].BaseOffset = 1
+	return resp
 }
 
 // ErrorInstead returns an answer to Produce version 9 with an error for partition 0. It takes

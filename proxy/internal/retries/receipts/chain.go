@@ -115,6 +115,18 @@ func (r *Table) Finished(c *stamp.Copy, state stamp.State, offset int64) {
 	})
 }
 
+// Lost records that the log lacks some copies, and that no write can still store them. It leaves those alone that a retry
+// has begun to write meanwhile.
+func (r *Table) Lost(all []*stamp.Copy) {
+	r.change(func(t *stamp.Table) {
+		for _, c := range all {
+			if !mayNotFinish(c) {
+				t.Close(c)
+			}
+		}
+	})
+}
+
 // Unstamped records that nothing is stored under a batch's stamp, and prepares the batch for another.
 func (r *Table) Unstamped(b *Batch) {
 	r.Refused(b)

@@ -56,6 +56,16 @@ func (c chain) copies() []*stamp.Copy {
 	return all
 }
 
+// isOneBatchAtRest reports whether all parts were sent in one batch, which no broker can still store.
+func (c chain) isOneBatchAtRest() bool {
+	for n, d := range c.parts {
+		if !d.isAtRest || n > 0 && d.location.Before == 0 {
+			return false
+		}
+	}
+	return true
+}
+
 // doubt is a part that may be stored.
 type doubt struct {
 	copy     *stamp.Copy

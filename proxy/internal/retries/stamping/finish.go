@@ -52,6 +52,11 @@ func (s *Step) finishDoubts(p *step.Request) error {
 			continue
 		}
 		mayFinish := s.mayFinish(c, isRetry) && !s.isForOldTopic(c, at, i)
+		if mayFinish && !isRetry() && s.isLost(c, i) {
+			// If it went ahead of newer values of its record keys, its retries would be stored as duplicates.
+			mayFinish = false
+			s.cfg.Receipts.Lost(c.copies())
+		}
 		if s.finish(at, s.taken[i], c, mayFinish) {
 			finishing, hasMoved = append(finishing, i), hasMoved || c.from != s.set
 		}
@@ -134,12 +139,13 @@ func (s *Step) finish(at stamp.Place, w *writer.Writer, c chain, mayFinish bool)
 // been at another Oncegate meanwhile, unless it is still connected, or retries here.
 //
 // A single part that is at rest is left to its retry, which can fill the slot by itself. If it went ahead of a newer
-// value of its record key, the retry would be stored as a duplicate.
+// value of its record key, the retry would be stored as a duplicate. A client that has given up on a silent broker may have
+// reported its messages as failed. So its chain waits for a retry, too.
 func (s *Step) mayFinish(c chain, isRetry func() bool) bool {
 	switch {
 	case time.Since(c.since) > s.cfg.Doubts.MaxAge:
 		return false
-	case len(c.parts) == 1 && c.parts[0].isAtRest:
+	case len(c.parts) == 1 && c.parts[0].isAtRest, c.from.HasGivenUp():
 		return isRetry()
 	}
 	return s.client.Host == peer.Loopback || c.from == s.set || isRetry()

@@ -21,6 +21,21 @@ func (s *Step) search(r *retry, c *stamp.Copy) error {
 	return s.cfg.Receipts.Search(s.client.Ctx, c, s.client.Topics.Name(part.Topic, part.TopicID), find, s.client.Log())
 }
 
+// isLost reports whether a chain is one batch that a former leader has appended, and that the log of batch i lacks. It does
+// not look if the request has several partitions, since each would take its own round trips.
+func (s *Step) isLost(c chain, i int) bool {
+	part, first := &s.view.Partitions[i], c.parts[0]
+	if !c.isOneBatchAtRest() || first.location.Near < 0 || len(s.view.Partitions) > 1 || s.ask.LacksRead(part) {
+		return false
+	}
+	slot := first.copy.Slot
+	found, err := s.ask.LogOf(part).Find(s.client.Ctx, kafkalog.Search{
+		ProducerID: slot.ProducerID, Epoch: slot.Epoch, BaseSequence: slot.First, Before: first.location.Before,
+		From: first.location.Near, Reach: resolver.Written,
+	})
+	return err == nil && found.Batch == nil
+}
+
 // find looks for the batch in the slot of copy c.
 func (s *Step) find(ctx context.Context, r *retry, c *stamp.Copy, search kafkalog.Search) (found kafkalog.Found, err error) {
 	log := s.ask.LogOf(&s.view.Partitions[r.index])
