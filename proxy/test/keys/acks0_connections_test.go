@@ -101,6 +101,7 @@ func TestClientWithoutAcksNoticesTheEndAtOnce(t *testing.T) {
 			<-held
 			if asks {
 				c.Send(kmsg.NewPtrMetadataRequest())
+				Eventually(t, "both requests are read", func() bool { return r.Sum(func(s *Session) int { return s.Counts().Queued }) == 2 })
 			}
 			r.SessionOf(t, c).Client().Conn.StopReading()
 			var err error
