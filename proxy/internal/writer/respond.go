@@ -130,6 +130,7 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 			r.Code = wire.RequestTimedOut // after this error, the core sends the batch again
 		}
 	}
+	r.MayPass = lacksReplicas && w.awaitsReplicas(now)
 	if isLost {
 		for _, p := range w.core.Parts()[:len(w.core.Parts())-len(w.core.Waiting())] {
 			p.Of.Lost = true
@@ -146,6 +147,19 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 		s.seek(w, a, isLost, now)
 	}
 	s.markReady(w)
+}
+
+// awaitsReplicas reports whether a batch that has found too few replicas goes again. A leader that has stood still drops
+// its followers for a moment. An error would then make the client retry its whole backlog, in any order. So a backlog
+// that has waited long waits a tenth longer.
+func (w *Writer) awaitsReplicas(now int64) bool {
+	parts := w.core.Parts()
+	if w.job != nil || len(parts) <= core.MaxInFlight || parts[0].Of.Request == nil {
+		return false
+	}
+	since := cmp.Or(w.troubleSince, now)
+	waited := since - parts[0].Of.Request.Since
+	return waited >= int64(silentAfter) && now-since < waited/10
 }
 
 // isBare reports whether the writer's batches go without their stamps.

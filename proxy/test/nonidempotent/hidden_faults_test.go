@@ -185,6 +185,38 @@ func TestBatchesOfAClientThatGaveUpWaitForARetry(t *testing.T) {
 	}
 }
 
+// A leader stands still, and then lacks its replicas. If they are back in a moment, the backlog gets no error.
+func TestBacklogWaitsBrieflyForReplicas(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		still, lacking time.Duration
+		code           int16
+		log            string
+	}{
+		"a moment":      {20 * time.Second, time.Second, 0, "wabcdefgh"},
+		"for longer":    {20 * time.Second, 3 * time.Second, wire.NotEnoughReplicas, "w"},
+		"no standstill": {100 * time.Millisecond, time.Second, wire.NotEnoughReplicas, "w"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			InBubble(t, func(t *testing.T, b *Bubble) {
+				r := b.NewRig(Patient)
+				client := r.Dial(t)
+				client.WarmUp()
+				resumes := time.Now().Add(c.still)
+				r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+					r.Broker.KeepControl()
+					time.Sleep(time.Until(resumes))
+					return Refusal(req, wire.NotEnoughReplicas), nil, time.Since(resumes) < c.lacking
+				})
+				for _, answers := range client.Burst(Singles(-1, -1, "a b c d e f g h")...) {
+					Expect(t, "error", answers[0].Code, c.code)
+				}
+				Expect(t, "log", client.Values(), c.log)
+			})
+		})
+	}
+}
+
 // No broker leads for longer than Oncegate tries for other clients. One with acks=0 can't send again.
 func TestLongOutageWithoutAcks(t *testing.T) {
 	t.Parallel()

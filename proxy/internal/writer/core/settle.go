@@ -13,7 +13,9 @@ type Response[R any] struct {
 	Invalid []int32 // the indexes of the records that the broker blames
 	// Lost is set if the connection has ended instead. Code is then the error for a client that has to be told.
 	Lost bool
-	Rest R
+	// MayPass is set if an error is worth another attempt, although its code is usually the client's business.
+	MayPass bool
+	Rest    R
 }
 
 // Outcome is what has become of a part.
@@ -94,7 +96,7 @@ func (b *batch[R]) isTurnedAway() bool {
 }
 
 func (w *Writer[T, R]) willRetry(r *Response[R]) bool {
-	return w.Retries && !w.failing && (r.Lost || produceerr.PassesByItself(r.Code))
+	return w.Retries && !w.failing && (r.Lost || r.MayPass || produceerr.PassesByItself(r.Code))
 }
 
 func (w *Writer[T, R]) noteSuccess(b *batch[R], now int64) {
