@@ -64,7 +64,7 @@ func (b *bench) one(workload string, s *subject, l load.Load, round int) (measur
 	l.Addr, l.Topic, l.Advertised, l.Dedups = s.addr, null.Topic, s.rewrites, s.dedups
 	l.Plain = l.Plain || s.plain
 	// After the warm-up, each connection has its upstream connection and has sent twice.
-	l.Warmup = max(b.measure/10, 100*time.Millisecond, time.Duration(l.Connections)*200*time.Microsecond)
+	l.Warmup = max(b.measure/10, 100*time.Millisecond, time.Duration(l.Connections)*time.Millisecond)
 	l.Measure = b.measure
 	var own, broker, subject [2]time.Duration
 	read := func(i int) {

@@ -58,7 +58,7 @@ func spread(a, b []float64) string {
 
 func writeConnections(out io.Writer, all map[string]*lines) error {
 	l := all["connections"]
-	fmt.Fprint(out, "| connections | KiB per idle connection, frame proxy | Oncegate | CPU when idle | throughput vs frame proxy | p99 vs frame proxy |\n|---|---|---|---|---|---|\n")
+	fmt.Fprint(out, "| connections | KiB per idle connection, frame proxy | Oncegate | CPU when idle | throughput vs frame proxy, *track* | *stamp* | p99 vs frame proxy, *track* |\n|---|---|---|---|---|---|---|\n")
 	for _, n := range values(l, func(m *measurement) int { return m.Connections }) {
 		t := l.table(func(m *measurement) bool { return m.Connections == n })
 		var frame, track memory
@@ -71,8 +71,9 @@ func writeConnections(out io.Writer, all map[string]*lines) error {
 			}
 		}
 		i, base := t.index("track"), t.index("frame")
-		fmt.Fprintf(out, "| %d | %.1f | %.1f | %.2fm | %s | %s |\n", n, frame.each()/1024, track.each()/1024, track.CPU*1e3,
-			t.ratio(i, base, (*measurement).bytesPerSecond), t.ratio(i, base, (*measurement).p99))
+		fmt.Fprintf(out, "| %d | %.1f | %.1f | %.2fm | %s | %s | %s |\n", n, frame.each()/1024, track.each()/1024, track.CPU*1e3,
+			t.ratio(i, base, (*measurement).bytesPerSecond), t.ratio(t.index("stamp"), base, (*measurement).bytesPerSecond),
+			t.ratio(i, base, (*measurement).p99))
 	}
 	return nil
 }

@@ -74,7 +74,7 @@ func (b *bench) runConnections() error {
 			fmt.Fprintf(b.out, "\n%d connections need more open files than allowed (ulimit -Hn): measuring %d instead\n", n, most)
 			n = most
 		}
-		if err := b.startAll("direct,frame,track", sharedPartitions); err != nil {
+		if err := b.startAll("direct,frame,track,stamp", sharedPartitions); err != nil {
 			return err
 		}
 		if err := b.idle(n); err != nil {
@@ -119,7 +119,7 @@ func (b *bench) idle(n int) error {
 			continue
 		}
 		before, _ := s.proc.resident()
-		hold, err := load.Hold(load.Load{Addr: s.addr, Advertised: s.rewrites, Topic: null.Topic, Connections: n, Groups: sharedPartitions, InFlight: 1, Partitions: 1, BatchBytes: 1024, Dedups: s.dedups})
+		hold, err := load.Hold(load.Load{Addr: s.addr, Advertised: s.rewrites, Topic: null.Topic, Connections: n, Groups: sharedPartitions, InFlight: 1, Partitions: 1, BatchBytes: 1024, Dedups: s.dedups, Plain: s.plain})
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
