@@ -45,7 +45,7 @@ func middle(all []float64) float64 {
 // ratios returns the ratio for each round, sorted.
 func (t *table) ratios(i, base int, of figure) []float64 {
 	var all []float64
-	if base < 0 {
+	if i < 0 || base < 0 {
 		return nil
 	}
 	for r := range t.rows[i] {
