@@ -65,6 +65,8 @@ func (p *Proxy) noticeKernel(probeErr error) {
 // noticeLosses logs a notice if Oncegate lacks what it needs to recognise repeats and retries. The
 // packages that find this out only count it, since they don't know the status page.
 func (p *Proxy) noticeLosses() {
+	p.lossesMu.Lock()
+	defer p.lossesMu.Unlock()
 	say := func(lost uint64, n notices.Notice) {
 		if lost > p.losses[n.What] {
 			p.common.Notices.Say(p.log, n)

@@ -114,6 +114,7 @@ type Proxy struct {
 	handshakes atomic.Int64 // TLS handshakes under way
 
 	// Only tick uses these.
+	lossesMu    sync.Mutex
 	losses      map[string]uint64 // the counts behind the notices of noticeLosses, by their texts
 	brokenLinks uint64            // see watchOutages
 
