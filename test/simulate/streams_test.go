@@ -269,5 +269,8 @@ func TestRetriedValueFollowsItsTombstone(t *testing.T) {
 // After an election, a joined batch needs several turns, and is halved because of a value without an id. A tombstone before
 // that value must not be written first, since each of the next jobs would write it again.
 func TestJobIsHalvedBeforeItWritesATombstone(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it is slow with the race detector")
+	}
 	check(t, drawElections(227), options{mayBeSlow: true})
 }
