@@ -56,14 +56,14 @@ var costRows = []costRow{
 	{name: "large", goals: map[string]float64{inMemory: 2, withState: 2, inStore: 2}},
 }
 
-// subjects returns the names of the row's subjects.
-func (r *costRow) subjects() []string {
+// subjects returns the names of the row's subjects. Large batches always have those of the other revision.
+func (r *costRow) subjects(withEarlier bool) []string {
 	all := []string{noRule}
 	for _, name := range []string{inMemory, withState, inStore} {
 		if r.goals[name] == 0 {
 			continue
 		}
-		if all = append(all, name); r.client == "" {
+		if all = append(all, name); withEarlier || r.client == "" {
 			all = append(all, earlier+name)
 		}
 	}
@@ -157,7 +157,7 @@ func (c *costRun) measureRow(row *costRow) (err error) {
 		return err
 	}
 	var all []*costSubject
-	for _, name := range row.subjects() {
+	for _, name := range row.subjects(c.compare != "") {
 		s, err := c.startSubject(row, name, upstream, &relays)
 		if err != nil {
 			return err

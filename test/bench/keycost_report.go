@@ -68,12 +68,17 @@ func (r *costRow) ratios(all []costLine, subject string, forGoal bool) (ratios [
 	case r.storeAway > 0:
 		added, to = float64(2*r.storeAway)/float64(time.Millisecond), noRule+" + 2 round trips"
 	}
+	return r.ratiosTo(all, subject, base, added), to
+}
+
+// ratiosTo divides a subject's figure by its base's plus added, for each round, and sorts the results.
+func (r *costRow) ratiosTo(all []costLine, subject, base string, added float64) (ratios []float64) {
 	bases := r.linesOf(all, base)
 	for i, l := range r.linesOf(all, subject) {
 		ratios = append(ratios, r.figure(l)/(r.figure(bases[i])+added))
 	}
 	slices.Sort(ratios)
-	return ratios, to
+	return ratios
 }
 
 // linesOf returns a subject's lines in this row, by round.
@@ -104,7 +109,7 @@ func writeCostRows(out io.Writer, costs []costLine, judge bool) {
 	}
 	for _, r := range costRows {
 		title := r.title()
-		for _, s := range r.subjects() {
+		for _, s := range r.subjects(false) {
 			goal, mine := r.goals[s], r.linesOf(costs, s)
 			if goal == 0 || len(mine) == 0 {
 				continue
@@ -133,12 +138,30 @@ func writeCostRows(out io.Writer, costs []costLine, judge bool) {
 	}
 }
 
+// writeRevisions compares each subject that was also measured in the other revision.
+func writeRevisions(out io.Writer, costs []costLine) {
+	head := "\n| load | keys | earlier revision | this one | ratio |\n|---|---|---|---|---|\n"
+	for _, r := range costRows {
+		for _, s := range r.subjects(false) {
+			before := r.linesOf(costs, earlier+s)
+			if len(before) == 0 {
+				continue
+			}
+			ratios := r.ratiosTo(costs, s, earlier+s, 0)
+			fmt.Fprintf(out, "%s| %s | %s | %s | %s | %.2f (%.2f–%.2f) |\n", head, r.title(), s, r.show(medianOf(before, r.figure)),
+				r.show(medianOf(r.linesOf(costs, s), r.figure)), middle(ratios), ratios[0], ratios[len(ratios)-1])
+			head = ""
+		}
+	}
+}
+
 // writeKeyCostDetails is writeKeyCost with the goals, and the figures of all subjects behind it.
 func writeKeyCostDetails(out io.Writer, all map[string]*lines) error {
 	writeCostRows(out, all[keyCost].costs, true)
+	writeRevisions(out, all[keyCost].costs)
 	fmt.Fprint(out, "\n| row | subject | messages/s | p50 ms | p99 ms | CPU µs per message | in the store |\n|---|---|---|---|---|---|---|\n")
 	for _, r := range costRows {
-		for _, s := range r.subjects() {
+		for _, s := range r.subjects(true) {
 			if mine := r.linesOf(all[keyCost].costs, s); len(mine) > 0 {
 				fmt.Fprintf(out, "| %s | %s | %.0f | %.1f | %.1f | %.2f | %.2f |\n", r.name, s, medianOf(mine, costLine.rate),
 					medianOf(mine, func(l costLine) float64 { return l.P50 }), medianOf(mine, func(l costLine) float64 { return l.P99 }),

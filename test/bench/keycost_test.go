@@ -30,6 +30,7 @@ func TestKeyCostJudgesEachGoalByItsBase(t *testing.T) {
 		"| 900.0 ms | 90.0 ms | 0.10 (0.10–0.10) | no rule | ≤ 1.5: not judged, the base has a backlog |",
 		"| 150/s | 50/s | 0.38 (0.25–0.50) | no rule | ≥ 0.6: **missed** |",
 		"| 900/s | 300/s | 3.00 (3.00–3.00) | the earlier revision | ≥ 2: met |",
+		"| memory | 100/s | 300/s | 3.00 (3.00–3.00) |\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%s is missing in:\n%s", want, &out)
