@@ -46,37 +46,18 @@ func (w *Writer) Write(conn net.Conn, segments [][]byte) (taken int64, err error
 	case 0:
 		return 0, nil
 	case 1:
-		return w.writeOne(conn, segments[0])
-	}
-	if _, isTCP := conn.(*net.TCPConn); isTCP && sizeOf(segments) <= MinChunk { // the copy costs less than an ordinary system call
-		c := NewChunk(MinChunk)
-		defer c.Release()
-		all := c.buf[:0]
-		for _, b := range segments {
-			all = append(all, b...)
+		b := segments[0]
+		n := w.try(conn, b)
+		if n == len(b) {
+			return int64(n), nil
 		}
-		return w.writeOne(conn, all)
+		more, err := conn.Write(b[n:])
+		return int64(n + more), err
 	}
 	w.buffers = segments
 	taken, err = w.buffers.WriteTo(conn)
 	w.buffers = nil
 	return taken, err
-}
-
-func sizeOf(segments [][]byte) (size int) {
-	for _, b := range segments {
-		size += len(b)
-	}
-	return size
-}
-
-func (w *Writer) writeOne(conn net.Conn, b []byte) (taken int64, err error) {
-	n := w.try(conn, b)
-	if n == len(b) {
-		return int64(n), nil
-	}
-	more, err := conn.Write(b[n:])
-	return int64(n + more), err
 }
 
 // try makes a short write without waiting, and returns how many bytes it wrote. Errors are left to
