@@ -73,8 +73,8 @@ func Merge(shared, own Mark) Mark {
 	return shared
 }
 
-// isRetriedTombstone reports whether a record without an id is known. Only an idempotent producer's retry can be.
-func (r *Record) isRetriedTombstone() bool { return r.Deletes && r.State != New }
+// IsRetriedTombstone reports whether a record without an id is known. Only an idempotent producer's retry can be.
+func (r *Record) IsRetriedTombstone() bool { return r.Deletes && r.State != New }
 
 // followsOld reports whether record i is a repeat, and an old record is stored after it.
 func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool) {
@@ -99,7 +99,7 @@ func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool)
 		return AfterTombstone, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End)
 	case !isInBatch: // a pending id would go into its old slot, even if a copy without an id is the last old record
 		return AfterOldValue, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End && (r.ID != m.Last || r.State == Pending))
-	case old.isRetriedTombstone():
+	case old.IsRetriedTombstone():
 		isAfter := r.Slot != 0 && r.Slot == old.Slot || old.State == Stored && old.From != NoOffset && r.From > old.From
 		return AfterTombstone, r.State != New && !isRetry && !isAfter
 	}
@@ -144,7 +144,8 @@ func (m *Memory) EarlyOpenings(b Batch) []Change {
 }
 
 // Openings returns the changes that must be made when the batch is written, except the early ones.
-func (f *Findings) Openings() (all []Change) {
+func (f *Findings) Openings() []Change {
+	all := f.openRewrites()
 	for recordKey, i := range f.old {
 		if f.batch.Token == 0 || !f.batch.Records[i].Deletes {
 			all = append(all, Change{RecordKey: recordKey, Token: f.token, By: f.stampOf(i)})
@@ -156,7 +157,8 @@ func (f *Findings) Openings() (all []Change) {
 // HasClosings reports whether the batch has new values that end marks.
 func (f *Findings) HasClosings() bool { return len(f.ending) > 0 }
 
-func (f *Findings) closings(w Written) (all []Change) {
+func (f *Findings) closings(w Written) []Change {
+	all := f.closeRewrites(w)
 	for recordKey, i := range f.old {
 		r := &f.batch.Records[i]
 		c := Change{RecordKey: recordKey, Token: f.token, Closes: true, End: w.endOf(i), Last: r.ID, slot: r.Slot}

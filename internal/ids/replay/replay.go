@@ -46,6 +46,7 @@ type Record struct {
 	From      int64  // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
 	Slot      uint64 // a digest of the slot in which it is pending; 0 for another State
 	Mark      Mark   // of its record key; if State is New, only what this process has made of it
+	Rewrites  *Mark  // the mark of its RewritesKey; set only if IsRetriedTombstone
 }
 
 // Batch is a batch that is about to be stored.
@@ -114,11 +115,10 @@ type Findings struct {
 type Memory struct {
 	count      uint64 // each record that FindRepeats gets has a number
 	values     entries[value]
-	failed     recent.Map[attempt, uint64] // the number that the record had
-	unsettled  recent.Map[ID, scope]       // failed records whose offset an entry still waits for
-	unresolved recent.Map[ID, struct{}]    // see NoteUnresolved
-	firsts     recent.Map[entryKey, int64] // see overtaken.go
-	rewrites   recent.Map[entryKey, rewrite]
+	failed     recent.Map[attempt, uint64]   // the number that the record had
+	unsettled  recent.Map[ID, scope]         // failed records whose offset an entry still waits for
+	unresolved recent.Map[ShortID, struct{}] // see NoteUnresolved
+	firsts     recent.Map[entryKey, int64]   // see overtaken.go
 }
 
 // NewMemory returns a memory for at least the newest size entries of each kind, and at most twice as many. It numbers
@@ -126,7 +126,6 @@ type Memory struct {
 func NewMemory(size int, start uint64) *Memory {
 	m := &Memory{count: start, values: newEntries[value](size)}
 	m.failed.Min, m.unsettled.Min, m.unresolved.Min, m.firsts.Min = size, size, size, size
-	m.rewrites.Min = size
 	return m
 }
 
@@ -142,7 +141,7 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 			continue
 		}
 		cause, isAgain := f.followsOld(i, &inBatch)
-		if !isAgain && m.followsRewrite(f, i) {
+		if !isAgain && f.followsRewrite(i) {
 			cause, isAgain = AfterOldValue, true
 		}
 		if why, afterValue := m.checkValues(f, i, isAgain, &inBatch); afterValue {
@@ -158,7 +157,7 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 		} else {
 			m.watchOvertaken(f, i)
 		}
-		isUnresolved := m.unresolved.Has(r.ID)
+		isUnresolved := m.unresolved.Has(Short(r.ID))
 		if isAgain || isUnresolved {
 			put(&f.rewritten, r.RecordKey, i)
 		}
@@ -189,7 +188,6 @@ func (w Written) endOf(i int) int64 {
 func (m *Memory) Stored(f *Findings, w Written) []Change {
 	m.storeValues(f, w)
 	m.storeFirsts(f, w)
-	m.storeRewrites(f, w)
 	if w.End > 0 {
 		m.values.noteStored(f.batch.Partition, f.number, w.End)
 	}

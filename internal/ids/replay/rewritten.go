@@ -1,35 +1,42 @@
 package replay
 
 // An idempotent producer's retry is skipped even if it has no id. But one of the producer's earlier retries for that record
-// key may just have been stored again, and would then stay last. The mark can't show this, since the retry opens it, too.
-// So the process remembers what it has stored again for each producer.
+// key may just have been stored again, and would then stay last. The record key's mark can't show this, since the retry
+// opens it, too. So there is a second mark for each producer and record key. Only the producer's records that are stored
+// again, or were unresolved, change it. The caller keeps it like any other mark, so it outlives the process.
 
-// rewrite is a producer's last record for a record key that was stored again, or was unresolved.
-type rewrite struct {
-	by  Stamp
-	end int64 // it lies before this offset; not positive if that is unknown
-}
-
-func (f *Findings) rewriteKey(recordKey uint64) entryKey {
-	return entryKey{recordKey, uint64(f.batch.By.ProducerID)}
+// RewritesKey returns the name of a producer's mark for a record key. It takes the place of that record key in a Change.
+// Marks are saved under it, so it must not change.
+func RewritesKey(recordKey uint64, producerID int64) uint64 {
+	const odd = 0xc2b2ae3d27d4eb4f
+	return recordKey ^ uint64(producerID+1)*odd
 }
 
 // followsRewrite reports whether record i is a retry without an id, and an earlier record of its producer may lie after it.
-func (m *Memory) followsRewrite(f *Findings, i int) bool {
-	r := &f.batch.Records[i]
-	if !r.isRetriedTombstone() {
+func (f *Findings) followsRewrite(i int) bool {
+	r, at := &f.batch.Records[i], f.stampOf(i)
+	m := r.Rewrites
+	if m == nil || !m.IsLive() {
 		return false
 	}
-	last, ok := m.rewrites.Get(f.rewriteKey(r.RecordKey))
-	return ok && last.by.isBefore(f.stampOf(i)) && (last.end <= 0 || r.From < last.end)
+	isLast := m.By == at && r.From == m.End-1
+	return m.By.isUpTo(at) && (m.Open != 0 || r.From < m.End && !isLast)
 }
 
-// storeRewrites records where the records of a stored batch lie that were stored again, or were unresolved.
-func (m *Memory) storeRewrites(f *Findings, w Written) {
-	if f.batch.By.ProducerID < 0 {
-		return
-	}
+func (f *Findings) openRewrites() (all []Change) {
 	for recordKey, i := range f.rewritten {
-		m.rewrites.Put(f.rewriteKey(recordKey), rewrite{by: f.stampOf(i), end: w.endOf(i)})
+		if id := f.batch.By.ProducerID; id >= 0 {
+			all = append(all, Change{RecordKey: RewritesKey(recordKey, id), Token: f.token, By: f.stampOf(i)})
+		}
 	}
+	return all
+}
+
+func (f *Findings) closeRewrites(w Written) (all []Change) {
+	for recordKey, i := range f.rewritten {
+		if id, end := f.batch.By.ProducerID, w.endOf(i); id >= 0 && end > 0 {
+			all = append(all, Change{RecordKey: RewritesKey(recordKey, id), Token: f.token, Closes: true, End: end})
+		}
+	}
+	return all
 }

@@ -2,7 +2,8 @@ package replay
 
 import "testing"
 
-// A producer's retry with the sequence number 1 is stored again at offset 9, after another producer's tombstone.
+// A producer's retry with the sequence number 1 is stored again at offset 9, after another producer's tombstone. The next
+// retry reaches another process.
 func TestRetryWithoutAnIDFollowsARewrite(t *testing.T) {
 	for name, c := range map[string]struct {
 		by        Stamp
@@ -13,6 +14,7 @@ func TestRetryWithoutAnIDFollowsARewrite(t *testing.T) {
 		"its next record":           {Stamp{ProducerID: 7, Sequence: 2}, 1, 2, true},
 		"one whose offset is lost":  {Stamp{ProducerID: 7, Sequence: 2}, 1, NoOffset, true},
 		"one that lies after it":    {Stamp{ProducerID: 7, Sequence: 2}, 1, 10, false},
+		"the last copy itself":      {Stamp{ProducerID: 7, Sequence: 1}, 1, 9, false},
 		"an earlier record":         {Stamp{ProducerID: 7, Sequence: 0}, 1, 0, false},
 		"another record key":        {Stamp{ProducerID: 7, Sequence: 2}, 2, 2, false},
 		"another producer's record": {Stamp{ProducerID: 8, Sequence: 2}, 1, 2, false},
@@ -20,10 +22,14 @@ func TestRetryWithoutAnIDFollowsARewrite(t *testing.T) {
 		m := NewMemory(10, 100)
 		first := Record{RecordKey: 1, ID: ID{1}, State: Stored, From: 1, Mark: Mark{End: 5, By: Stamp{ProducerID: -1}}}
 		found := m.FindRepeats(Batch{By: Stamp{ProducerID: 7, Sequence: 1}, Records: []Record{first}})
-		m.Stored(found, Written{End: 10, OffsetOf: func(int) int64 { return 9 }})
+		marks := make(map[uint64]Mark)
+		for _, change := range append(found.Openings(), m.Stored(found, Written{End: 10, OffsetOf: func(int) int64 { return 9 }})...) {
+			marks[change.RecordKey] = marks[change.RecordKey].With(change)
+		}
 
 		retry := Record{RecordKey: c.recordKey, ID: ID{2}, Deletes: true, State: Stored, From: c.from}
-		if isAgain := m.FindRepeats(Batch{By: c.by, Records: []Record{retry}}).Again != nil; isAgain != c.isAgain {
+		retry.Rewrites = new(marks[RewritesKey(c.recordKey, c.by.ProducerID)])
+		if isAgain := NewMemory(10, 200).FindRepeats(Batch{By: c.by, Records: []Record{retry}}).Again != nil; isAgain != c.isAgain {
 			t.Errorf("%s: stored again is %v", name, isAgain)
 		}
 	}

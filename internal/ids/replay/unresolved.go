@@ -3,8 +3,14 @@ package replay
 // A record is unresolved if the log can't show whether its first attempt is stored: the user may not read, or compaction
 // may have removed it. Its id is freed, so it looks new. But it is old.
 
+// ShortID is half as long as an ID, so that a store can keep it among its ids. A collision only causes a duplicate.
+type ShortID uint64
+
+// Short returns an id's ShortID.
+func Short(id ID) ShortID { return ShortID(id[0] ^ id[1]) }
+
 // NoteUnresolved records that an id is free again, although its record may be stored.
-func (m *Memory) NoteUnresolved(id ID) { m.unresolved.Put(id, struct{}{}) }
+func (m *Memory) NoteUnresolved(id ShortID) { m.unresolved.Put(id, struct{}{}) }
 
 // FindAfterUnresolved is FindRepeats for a batch in which some records have just become unresolved. It finds only the
 // repeats that follow those. The result replaces earlier, which is that of FindRepeats, or nil.
@@ -12,7 +18,7 @@ func (m *Memory) FindAfterUnresolved(earlier *Findings, b Batch) *Findings {
 	affected := make(map[uint64]bool)
 	for i := range b.Records {
 		r := &b.Records[i]
-		if r.State == New && m.unresolved.Has(r.ID) {
+		if r.State == New && m.unresolved.Has(Short(r.ID)) {
 			affected[r.RecordKey] = true
 		}
 		if !affected[r.RecordKey] {

@@ -13,7 +13,7 @@ func (w *world) leaveUnresolved(all ...message) {
 	for _, m := range all {
 		delete(w.known, m.id)
 		if w.memory != nil {
-			w.memory.NoteUnresolved(ID{m.id})
+			w.memory.NoteUnresolved(Short(ID{m.id}))
 		}
 	}
 }

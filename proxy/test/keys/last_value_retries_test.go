@@ -64,6 +64,7 @@ type retryCase struct {
 	killed     bool // the retries reach the next process
 	rival      bool // another producer writes a value without an id for each record key; otherwise compaction runs
 	atOnce     bool // the retries are joined, too
+	scattered  bool // each retry of a history reaches another process
 }
 
 // The retry of an earlier record is stored again, since compaction has removed it, or an old record lies after it. The
@@ -73,6 +74,16 @@ func TestRetryAfterAKillKeepsLastValues(t *testing.T) {
 	for _, place := range []string{"journal", "shared"} {
 		for _, rival := range []bool{false, true} {
 			c := retryCase{place: place, idempotent: true, killed: true, rival: rival}
+			t.Run(fmt.Sprintf("%+v", c), c.run)
+		}
+	}
+}
+
+func TestKillsBetweenRetriesKeepLastValues_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	for _, place := range []string{"journal", "shared"} {
+		for _, rival := range []bool{false, true} {
+			c := retryCase{place: place, idempotent: true, killed: true, rival: rival, scattered: true}
 			t.Run(fmt.Sprintf("%+v", c), c.run)
 		}
 	}
@@ -121,6 +132,12 @@ func (c retryCase) run(t *testing.T) {
 		r.Broker.Compact()
 		Expect(t, "records after compaction", len(direct.Records()), len(all)+1)
 	}
+	if c.scattered {
+		for range 2 {
+			c.retryOldest(t, r, all)
+			r = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader, store)
+		}
+	}
 	for _, h := range all {
 		c.retry(t, r.Dial(t), h)
 	}
@@ -132,6 +149,16 @@ func (c retryCase) run(t *testing.T) {
 	for _, h := range all {
 		if c.lost || last[h.key] != "x" { // the rival's value is newer than a stored first attempt
 			Expect(t, "the last value of "+h.name, last[h.key], h.last)
+		}
+	}
+}
+
+// retryOldest retries the oldest request of each history that has several, and removes it.
+func (c retryCase) retryOldest(t *testing.T, r *Rig, all []history) {
+	for i, h := range all {
+		if len(h.requests) > 1 {
+			h.requests, all[i].requests = h.requests[:1], h.requests[1:]
+			c.retry(t, r.Dial(t), h)
 		}
 	}
 }

@@ -62,11 +62,18 @@ func (n markName) keyOf(by replay.Stamp) keys.Key {
 	return keys.Key{n.recordKey + uint64(by.ProducerID+1)*odd, 'B'<<56 | uint64(uint16(by.Epoch))<<32 | uint64(uint32(n.partition))}
 }
 
-// findRestoredMarks adds the topics that have marks in the journal to Keys.withOld.
+// unresolvedKey names the entry that says that an id is unresolved.
+func unresolvedKey(id replay.ShortID) keys.Key { return keys.Key{uint64(id), 'U' << 56} }
+
+// findRestoredMarks adds the topics that have marks in the journal to Keys.withOld, and restores the unresolved ids.
 func (m *memoryStore) findRestoredMarks() {
 	for _, run := range m.k.enforced.Runs() {
 		m.k.enforced.Each(run, func(key keys.Key, at keys.Place) {
-			if key == (markName{recordKey: key[0], partition: at.Partition}).key() {
+			switch id := replay.ShortID(key[0]); key {
+			case unresolvedKey(id):
+				m.k.replays.NoteUnresolved(id)
+				fallthrough
+			case markName{recordKey: key[0], partition: at.Partition}.key():
 				m.k.withOld.Store(run.Topic().ID, nil)
 			}
 		})
@@ -125,16 +132,40 @@ func (m *memoryStore) saveMarks(kb *Batch, changes []replay.Change) {
 	}
 }
 
+func (m *memoryStore) saveUnresolved(kb *Batch, ids []replay.ShortID) {
+	if !m.k.usesJournal() {
+		return
+	}
+	m.registerTopic(kb.TopicID, kb)
+	all := make([]keys.Stored, len(ids))
+	for i, id := range ids {
+		all[i] = keys.Stored{Key: unresolvedKey(id), Place: keys.Place{Partition: kb.Identity.Partition}}
+		m.k.enforced.Add(kb.TopicID, all[i].Key, all[i].Place)
+	}
+	m.k.journal.Added(kb.TopicID, all)
+}
+
+// saveUnresolved has nothing to save. A batch frees only its own ids, and the others of their slot stay pending.
+func (s *sharedStore) saveUnresolved(*Batch, []replay.ShortID) {}
+
 // readMarks reads the marks of the record keys that have repeats.
 func (s *sharedStore) readMarks(ctx context.Context, all []*Batch) error {
 	var queries []keystore.MarkQuery
 	var askers []*Batch
+	ask := func(kb *Batch, recordKey uint64) {
+		if _, isAsked := kb.sharedMarks[recordKey]; !isAsked {
+			kb.sharedMarks[recordKey] = replay.Mark{}
+			queries, askers = append(queries, keystore.MarkQuery{In: kb.partition(), RecordKey: recordKey}), append(askers, kb)
+		}
+	}
 	for _, kb := range all {
 		kb.sharedMarks = make(map[uint64]replay.Mark)
 		for _, r := range kb.recordsOf(kb.RecordKeys) {
-			if _, isAsked := kb.sharedMarks[r.RecordKey]; r.State != replay.New && !isAsked {
-				kb.sharedMarks[r.RecordKey] = replay.Mark{}
-				queries, askers = append(queries, keystore.MarkQuery{In: kb.partition(), RecordKey: r.RecordKey}), append(askers, kb)
+			if r.State != replay.New {
+				ask(kb, r.RecordKey)
+			}
+			if r.IsRetriedTombstone() {
+				ask(kb, replay.RewritesKey(r.RecordKey, kb.Producer.ID))
 			}
 		}
 	}

@@ -171,16 +171,17 @@ func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	c := kb.Verdict.Claim
-	for _, r := range c.Records() {
+	var free []replay.ShortID
+	for _, r := range kb.Verdict.Claim.Records() {
 		if _, stored := kb.Table.Place(r.Key); !stored && !kb.isPending(r) {
-			k.replays.NoteUnresolved(r.Key)
-			isAnyFree = true
+			k.replays.NoteUnresolved(replay.Short(r.Key))
+			free = append(free, replay.Short(r.Key))
 		}
 	}
-	if !isAnyFree {
+	if free == nil {
 		return false
 	}
+	k.store.saveUnresolved(kb, free)
 	k.withOld.Store(kb.TopicID, nil)
 	kb.replay = k.replays.FindAfterUnresolved(kb.replay, k.replayOf(kb, rows))
 	k.changeIDs(kb)
@@ -205,8 +206,12 @@ func (k *Keys) replayOf(kb *Batch, rows []keys.Row) replay.Batch {
 		return b
 	}
 	for i := range b.Records {
-		if r := &b.Records[i]; r.RecordKey != 0 {
+		r := &b.Records[i]
+		if r.RecordKey != 0 {
 			r.Mark = k.store.markOf(kb, r.RecordKey)
+		}
+		if r.IsRetriedTombstone() {
+			r.Rewrites = new(k.store.markOf(kb, replay.RewritesKey(r.RecordKey, kb.Producer.ID)))
 		}
 	}
 	b.Sender, b.NoPrecaution = kb.sender(), kb.Rule.Precaution == PrecautionOff

@@ -89,4 +89,6 @@ type KeyStore interface {
 	markOf(kb *Batch, recordKey uint64) replay.Mark
 	// saveMarks saves some openings or some closings. Keys.marks has them already.
 	saveMarks(kb *Batch, all []replay.Change)
+	// saveUnresolved saves that some free ids are unresolved, for the next process.
+	saveUnresolved(kb *Batch, ids []replay.ShortID)
 }
