@@ -51,12 +51,8 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 			RejectMissing:   r.RejectMissing,
 			Compare:         r.Compare,
 			Precaution:      r.Precaution,
-		}
-		if r.OnCompacted {
-			rules[i].Parts += records.EnforceCompacted
-		}
-		if r.DeadLetter != "" {
-			rules[i].Parts += records.DeadLetter + r.DeadLetter
+			OnCompacted:     r.OnCompacted,
+			DeadLetter:      r.DeadLetter,
 		}
 	}
 	return rules

@@ -40,9 +40,6 @@ type Identity struct {
 	Shared bool
 }
 
-// EnforceCompacted follows the text of the parts in a rule that sets Identity.OnCompacted.
-const EnforceCompacted = " compacted=enforce"
-
 // By says which part of a record is its id.
 type By uint8
 

@@ -127,7 +127,7 @@ func TestAChangeOfCompareMakesNoConflict_Slow(t *testing.T) {
 
 func TestADeadLetterDiffersOnlyInComparedParts(t *testing.T) {
 	withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
-		r.SetKeyRules([]keyed.Rule{{Topics: Topic, By: records.ByParts, Parts: "json:id" + records.DeadLetter + deadTopic, Compare: "json:amount"}})
+		r.SetKeyRules([]keyed.Rule{{Topics: Topic, By: records.ByParts, Parts: "json:id", DeadLetter: deadTopic, Compare: "json:amount"}})
 		Expect(t, "codes", []int16{pay(r.Rig, t, "a11"), pay(r.Rig, t, "a12 a21")}, []int16{0, 0})
 		var differs []string
 		for _, e := range r.entries(deadTopic) {

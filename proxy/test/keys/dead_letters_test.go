@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
 	"github.com/oncegate/oncegate/proxy"
@@ -24,7 +23,7 @@ import (
 
 const deadTopic = "left-out"
 
-func withDeadLetters(c *proxy.Config) { c.Keys.Rules[0].Parts += records.DeadLetter + deadTopic }
+func withDeadLetters(c *proxy.Config) { c.Keys.Rules[0].DeadLetter = deadTopic }
 
 // lettersRig is a rig whose rule has a dead-letter topic.
 type lettersRig struct {

@@ -7,9 +7,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
-	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/report/counts"
-	"github.com/oncegate/oncegate/proxy"
 )
 
 // advise fits a sign about repeats to its rule's options, and to what is known of the rule's conflicts. The log
@@ -59,9 +57,9 @@ func (s *status) advise(one *sign) {
 	case accepting != nil && slices.Contains(*accepting, r.Name):
 		one.level = Info
 		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + findIDAdvice(one.Topic)
-	case deadLetterOf(r) != "":
+	case r.Rule.DeadLetter != "":
 		one.remedy = fmt.Sprintf("they are kept in %s. If they are messages of their own, correct the rule, and then put them back with the command under the rule; %s. "+
-			"If they are repeats, %s", deadLetterOf(r), findIDAdvice(one.Topic), ifRepeats)
+			"If they are repeats, %s", r.Rule.DeadLetter, findIDAdvice(one.Topic), ifRepeats)
 	default:
 		one.remedy = fmt.Sprintf("if they are messages of their own, they are lost and must be sent again. Change enforce to observe now, or add dead-letter=TOPIC to keep further ones; then correct the rule: %s. "+
 			"If they are repeats, %s", findIDAdvice(one.Topic), ifRepeats)
@@ -86,10 +84,4 @@ func howTheyDiffer(found conflicts.Finding) string {
 		return fmt.Sprintf(". The %d that were compared differ only in %s", found.Retimed, found.Parts())
 	}
 	return ""
-}
-
-// deadLetterOf returns a rule's dead-letter topic, or "" if it has none.
-func deadLetterOf(r *proxy.RuleState) string {
-	_, topic := records.CutDeadLetter(r.Rule.Parts)
-	return topic
 }

@@ -30,10 +30,10 @@ func addDeadLetters(list []Rule, v *scene, written map[counts.LetterSource]uint6
 	sources := sorting.Sorted(maps.Keys(written), func(a, b counts.LetterSource) int { return strings.Compare(a.Topic, b.Topic) })
 	for i := range list {
 		rule := &v.rules[i]
-		if deadLetterOf(rule) == "" {
+		if rule.Rule.DeadLetter == "" {
 			continue
 		}
-		letters := &DeadLetters{Topic: deadLetterOf(rule), Restore: []string{}}
+		letters := &DeadLetters{Topic: rule.Rule.DeadLetter, Restore: []string{}}
 		var topics []string
 		by := make(map[string]string) // by topic, if its rule has been corrected
 		for _, from := range sources {

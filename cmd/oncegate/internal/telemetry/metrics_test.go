@@ -317,7 +317,7 @@ func TestEveryMetricMoves(t *testing.T) {
 			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1000, Rebuild: true}
 		}},
 		{"dead letters", deadLetters, func(c *proxy.Config) {
-			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent, Parts: records.DeadLetter + "left-out"}}, Window: time.Hour, Bytes: 1000}
+			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent, DeadLetter: "left-out"}}, Window: time.Hour, Bytes: 1000}
 		}},
 		{"strangers", strangers, func(c *proxy.Config) { c.MaxConnections = 1 }},
 		{"used up", usedUp, func(c *proxy.Config) { c.MaxFrame, c.MemoryBudget = 64<<10, 64<<10 }},

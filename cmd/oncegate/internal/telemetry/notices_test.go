@@ -133,7 +133,11 @@ func TestCompareTellsARightRuleFromAWrongOne(t *testing.T) {
 
 func TestACorrectedRuleEndsItsNotice(t *testing.T) {
 	t.Parallel()
-	keeping := func(field string) keyed.Rule { return byField(field + records.DeadLetter + "left-out") }
+	keeping := func(field string) keyed.Rule {
+		rule := byField(field)
+		rule.DeadLetter = "left-out"
+		return rule
+	}
 	r := newPageWith(t, keeping("order"))
 	if err := r.broker.CreateTopic("left-out", 1, nil); err != nil {
 		t.Fatal(err)

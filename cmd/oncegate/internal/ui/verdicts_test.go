@@ -20,7 +20,7 @@ import (
 func TestVerdicts(t *testing.T) {
 	b := newTab(t)
 	broker := fake.Start(t, kfake.SeedTopics(2, "payments", "clicks", "mail", "left-out"))
-	address, page := before(t, broker, keyed.Rule{Topics: "payments", By: records.ByParts, Parts: "json:order" + records.DeadLetter + "left-out"})
+	address, page := before(t, broker, keyed.Rule{Topics: "payments", By: records.ByParts, Parts: "json:order", DeadLetter: "left-out"})
 	b.do(chromedp.Navigate(page))
 	send := func(client string, acks int16, batch *raw.Batch) {
 		c, err := raw.Dial(address, wait.Limit)

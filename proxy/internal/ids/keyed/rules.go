@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -26,9 +25,8 @@ type Rule struct {
 	// Deliveries are headers that mark a new delivery, besides those of well-known frameworks. They
 	// are separated by commas, with * for any characters.
 	Deliveries string
-	// Parts is the identity for records.ByParts, in its canonical text, such as json:order.id. With any
-	// By, it ends with " compacted=enforce" if the rule has that option, and after that with
-	// " dead-letter=TOPIC" if it has that one.
+	// Parts is the identity for records.ByParts, in its canonical text, such as json:order.id. Instead of
+	// OnCompacted and DeadLetter, it may end with " compacted=enforce", and after that with " dead-letter=TOPIC".
 	Parts string
 	// Window is how long the rule's ids are remembered. 0 stands for Config.Window.
 	Window time.Duration
@@ -42,6 +40,10 @@ type Rule struct {
 	// Precaution is "on" or "off". If it is empty, the precaution for replays holds on compacted topics while ids may
 	// be missing.
 	Precaution string
+	// OnCompacted enforces the rule on a compacted topic even if its identity is no real id.
+	OnCompacted bool
+	// DeadLetter is the topic that gets the skipped records, or empty.
+	DeadLetter string
 }
 
 // The values of Rule.Precaution.
@@ -55,8 +57,8 @@ const (
 func (r *Rule) Identity(topic [16]byte) records.Identity {
 	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
 	id.Compare = r.Compare
-	parts, _ := records.CutDeadLetter(r.Parts)
-	id.Parts, id.OnCompacted = strings.CutSuffix(parts, records.EnforceCompacted)
+	plain := r.plain()
+	id.Parts, id.OnCompacted = plain.Parts, plain.OnCompacted
 	return id
 }
 
@@ -103,8 +105,9 @@ func sum(all []Rule, window time.Duration) uint32 {
 	texts := make([]string, len(all))
 	for i, r := range all {
 		texts[i] = fmt.Sprintf("{%s %d %s %t}%s", r.Topics, r.By, r.Header, r.Observe, r.Deliveries)
-		if r.Parts != "" || r.Window != 0 || r.RejectConflicts || r.RejectMissing {
-			texts[i] += fmt.Sprintf("{%q %d %t %t}", r.Parts, r.Window, r.RejectConflicts, r.RejectMissing)
+		parts, deadLetter := r.releasedParts()
+		if parts += deadLetter; parts != "" || r.Window != 0 || r.RejectConflicts || r.RejectMissing {
+			texts[i] += fmt.Sprintf("{%q %d %t %t}", parts, r.Window, r.RejectConflicts, r.RejectMissing)
 		}
 		if r.Compare != "" {
 			texts[i] += fmt.Sprintf("{compare %q}", r.Compare)

@@ -22,7 +22,7 @@ func (r *Rule) EndsOnTime() bool { return r.By == records.ByContent || r.Window 
 // id returns the keys.Terms.ID of the rule. It is saved in STATE_DIR.
 func (r *Rule) id() uint64 {
 	h := fnv.New64a()
-	parts, _ := records.CutDeadLetter(r.Parts)
+	parts, _ := r.releasedParts()
 	fmt.Fprintf(h, "%q %d %q %q %t", r.Topics, r.By, r.Header, parts, r.Observe)
 	return h.Sum64()
 }

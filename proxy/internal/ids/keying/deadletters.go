@@ -35,10 +35,7 @@ var letterIsUnfit = notices.Notice{
 }
 
 // deadLetterOf returns the dead-letter topic of a batch's rule, or "" if it has none.
-func deadLetterOf(kb *keyed.Batch) string {
-	_, topic := records.CutDeadLetter(kb.Rule.Parts)
-	return topic
-}
+func deadLetterOf(kb *keyed.Batch) string { return keyed.DeadLetterOf(kb.Rule) }
 
 // letterState remembers which records of one batch need no more letters, from turn to turn.
 type letterState struct {
