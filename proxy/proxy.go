@@ -113,10 +113,10 @@ type Proxy struct {
 	shares     budget.Shares
 	handshakes atomic.Int64 // TLS handshakes under way
 
-	// Only tick uses these.
-	lossesMu    sync.Mutex
-	losses      map[string]uint64 // the counts behind the notices of noticeLosses, by their texts
-	brokenLinks uint64            // see watchOutages
+	lossesMu sync.Mutex
+	losses   map[string]uint64 // the counts behind the notices of noticeLosses, by their texts
+
+	brokenLinks uint64 // only tick uses it; see watchOutages
 
 	mu       sync.Mutex // guards sessions, and the change of common.Draining
 	sessions map[*relay.Session]struct{}

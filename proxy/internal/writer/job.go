@@ -239,9 +239,9 @@ func (j *Job) end(limit int, failure *wire.PartitionResponse) {
 		w.core.Release(outcomeOf, limit, s.cfg.Clock.Now())
 		for _, p := range j.held {
 			if p.Outcome == core.Unstamped {
-				p.Origin, p.Outcome = core.Fresh, 0
+				p.Origin, p.Outcome = core.Fresh, core.Undecided
 			}
-			s.setWaiting(p, p.Outcome == 0)
+			s.setWaiting(p, p.Outcome == core.Undecided)
 		}
 		s.collect(w)
 		if j.failure != nil {

@@ -9,12 +9,18 @@
 //  3. The core judges the response, and the Owner gets the result (respond.go).
 //
 // Under a rule, the parts that wait go to the Owner's filter instead of step 2, as a Job (job.go). The filter says which
-// records go into which slot (slots.go), and the writer sends them. Only one such batch is in flight.
+// records go into which slot, the place that a stamp names (slots.go), and the writer sends them. Only one such batch
+// is in flight.
 //
 // After a leader change or a broken connection, the writer finds the leader (route.go), connects to it (link.go), and
 // sends the same stamps again. If the leader no longer remembers a batch, the log is searched (search.go). The
 // client sees only a delay, also after an error about the stamp. A refusal of records fails only the parts that are to
-// blame. Any other error goes to all parts together. The core has the rules.
+// blame. Any other error goes to all parts together. The core has the rules. A client's own login can't open a
+// connection, so that client gets the errors of leaders and connections, too.
+//
+// A Job's batch is sent again in the same way. Any other response goes back to the filter, since another Oncegate may have
+// filled the slot. Package resolve finds out what the slot holds, from the log if need be. The filter then marks its ids as
+// stored, frees them, or leaves them pending for the client's retry.
 //
 // The connection's lock guards a Set and all that belongs to it.
 package writer

@@ -29,8 +29,8 @@ func (w *Writer[T, R]) Put(p Part[T]) {
 
 // Release ends what Hold has begun. The filter's last batch must have its answer.
 //
-// outcomeOf tells what has become of each part, and may make it smaller. An Unstamped part is written like one without a rule. A part with the
-// outcome 0 goes to the filter again. The first limit of those are then joined with no others, unless limit is 0.
+// outcomeOf tells what has become of each part, and may make it smaller. An Unstamped part is written like one without a
+// rule. An Undecided one goes to the filter again. The first limit of those are then joined with no others, unless limit is 0.
 func (w *Writer[T, R]) Release(outcomeOf func(*Part[T]) Outcome, limit int, now int64) {
 	all := w.parts.all()
 	held, kept := all[:w.held], 0
@@ -40,7 +40,7 @@ func (w *Writer[T, R]) Release(outcomeOf func(*Part[T]) Outcome, limit int, now 
 		switch o := outcomeOf(p); o {
 		case Unstamped:
 			p.Origin = Fresh
-		case 0:
+		case Undecided:
 			if kept < limit {
 				p.MaxParts = limit
 			}

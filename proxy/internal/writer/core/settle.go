@@ -22,9 +22,10 @@ type Response[R any] struct {
 type Outcome uint8
 
 const (
-	Stored    Outcome = iota + 1
-	NotStored         // it is not stored, and never will be
-	InDoubt           // it may be stored, now or later
+	Undecided Outcome = iota
+	Stored
+	NotStored // it is not stored, and never will be
+	InDoubt   // it may be stored, now or later
 	// Unstamped is not final: the part has no valid stamp, and waits for one of the writer's.
 	Unstamped
 )

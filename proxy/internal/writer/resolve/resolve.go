@@ -14,7 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/resolver"
 )
 
-// Log is the log of the slot's partition. kafkalog.PartitionLog explains the methods.
+// Log is the log of the slot's partition. kafkalog.Log explains the methods.
 type Log interface {
 	Find(ctx context.Context, s kafkalog.Search) (kafkalog.Found, error)
 	End(ctx context.Context) (int64, error)
