@@ -154,12 +154,15 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 // that has waited long waits a tenth longer.
 func (w *Writer) awaitsReplicas(now int64) bool {
 	parts := w.core.Parts()
-	if w.job != nil || len(parts) <= core.MaxInFlight || parts[0].Of.Request == nil {
+	if len(parts) > 0 && parts[0].Origin == core.Claimed { // it stands for the parts behind it
+		parts = parts[1:]
+	}
+	if len(parts) <= core.MaxInFlight || parts[0].Of.Request == nil || parts[0].Of.isUnheard() {
 		return false
 	}
-	since := cmp.Or(w.troubleSince, now)
-	waited := since - parts[0].Of.Request.Since
-	return waited >= int64(silentAfter) && now-since < waited/10
+	w.lackingSince = cmp.Or(w.lackingSince, now)
+	waited := w.lackingSince - parts[0].Of.Request.Since
+	return waited >= int64(silentAfter) && now-w.lackingSince < waited/10
 }
 
 // isBare reports whether the writer's batches go without their stamps.

@@ -33,9 +33,13 @@ type route struct {
 	// troubleSince is when the first of them came, or 0. refusal is the last one if a broker gave it, and nil otherwise.
 	troubleSince int64
 	refusal      *wire.PartitionResponse
+	lackingSince int64 // when a backlog has first found too few replicas since the last progress, or 0
 }
 
-func (r *route) noteProgress() { r.seeks, r.attempts, r.troubleSince, r.refusal = false, 0, 0, nil }
+func (r *route) noteProgress() {
+	r.seeks, r.attempts, r.refusal = false, 0, nil
+	r.troubleSince, r.lackingSince = 0, 0
+}
 
 // isConnecting reports whether a writer waits for a new link.
 func (w *Writer) isConnecting() bool {

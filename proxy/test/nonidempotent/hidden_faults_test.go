@@ -192,14 +192,21 @@ func TestBacklogWaitsBrieflyForReplicas(t *testing.T) {
 		still, lacking time.Duration
 		code           int16
 		log            string
+		hasRule        bool
 	}{
-		"a moment":      {20 * time.Second, time.Second, 0, "wabcdefgh"},
-		"for longer":    {20 * time.Second, 3 * time.Second, wire.NotEnoughReplicas, "w"},
-		"no standstill": {100 * time.Millisecond, time.Second, wire.NotEnoughReplicas, "w"},
+		"a moment, under a rule":   {20 * time.Second, time.Second, 0, "wabcdefgh", true},
+		"for longer, under a rule": {20 * time.Second, 3 * time.Second, wire.NotEnoughReplicas, "w", true},
+		"a moment":                 {20 * time.Second, time.Second, 0, "wabcdefgh", false},
+		"for longer":               {20 * time.Second, 3 * time.Second, wire.NotEnoughReplicas, "w", false},
+		"no standstill":            {100 * time.Millisecond, time.Second, wire.NotEnoughReplicas, "w", false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			InBubble(t, func(t *testing.T, b *Bubble) {
-				r := b.NewRig(Patient)
+				r := b.NewRig(Patient, func(cfg *proxy.Config) {
+					if c.hasRule {
+						ByHeader(cfg)
+					}
+				})
 				client := r.Dial(t)
 				client.WarmUp()
 				resumes := time.Now().Add(c.still)
