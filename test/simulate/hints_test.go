@@ -75,7 +75,7 @@ func TestOwnLoginWaitsLittleLongerInAnElection(t *testing.T) {
 func TestSearchSkipsABusyPartitionsPast(t *testing.T) {
 	for name, action := range map[string]action{"an election": elect, "a kill": killProxy} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() {
+			if isShort() {
 				t.Skip("it is slow with the race detector")
 			}
 			p := streamsOver(noKeys, 1, setting{kafka: 70 * time.Millisecond, logins: true, listsRights: true, namesLeaders: true})

@@ -98,7 +98,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				if !finds(p) {
 					continue
 				}
-				if testing.Short() {
+				if isShort() {
 					t.Logf("seed %d found it", p.seed)
 					return
 				}

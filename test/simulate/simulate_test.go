@@ -9,11 +9,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 var (
 	seedFlag    = flag.Uint64("seed", 0, "the seed that TestSeed runs; it prints the trace")
-	seedsFlag   = flag.Int("seeds", 0, "how many seeds of each kind TestSeeds and TestDigests run (default 300, with -short 20); TestControl and TestDeterminism run a tenth of them")
+	seedsFlag   = flag.Int("seeds", 0, "how many seeds of each kind TestSeeds and TestDigests run (default 300, with -short or without -run 20); TestControl and TestDeterminism run a tenth of them")
 	keysFlag    = flag.String("keys", "none", "the kind of plan for TestSeed: none, memory or shared")
 	firstFlag   = flag.Uint64("first", 1, "the first seed")
 	timeFlag    = flag.Duration("for", 9*time.Minute, "time limit of TestSeeds and of TestControl for each kind of plan; they fail if it is too short for all seeds")
@@ -37,20 +39,24 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// isShort reports whether the tests run in their short form: with -short, or if -run does not name them. The long form would
+// outlast the time limit of a plain go test.
+func isShort() bool { return !tier.AreNamed() }
+
 // seeds returns how many seeds of each kind of plan a test runs.
 func seeds() int {
 	switch {
 	case *seedsFlag > 0:
 		return *seedsFlag
-	case testing.Short():
+	case isShort():
 		return 20
 	}
 	return 300
 }
 
-// tenth returns a tenth of seeds, but at least least, or with -short at least 10.
+// tenth returns a tenth of seeds, but at least least, or in the short form at least 10.
 func tenth(least int) int {
-	if testing.Short() {
+	if isShort() {
 		least = 10
 	}
 	return max(least, seeds()/10)

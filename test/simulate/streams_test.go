@@ -15,14 +15,14 @@ var (
 )
 
 func skipIfShort(t *testing.T) {
-	if testing.Short() {
+	if isShort() {
 		t.Skip("it doesn't run Oncegate, and is slow with the race detector")
 	}
 }
 
-// skipIfLong leaves plans with several streams to the run without -short.
+// skipIfLong leaves plans with several streams to the long form.
 func skipIfLong(t *testing.T, p plan) {
-	if testing.Short() && len(p.streams) > 1 {
+	if isShort() && len(p.streams) > 1 {
 		t.Skip("it takes a minute with the race detector")
 	}
 }
@@ -269,7 +269,7 @@ func TestRetriedValueFollowsItsTombstone(t *testing.T) {
 // After an election, a joined batch needs several turns, and is halved because of a value without an id. A tombstone before
 // that value must not be written first, since each of the next jobs would write it again.
 func TestJobIsHalvedBeforeItWritesATombstone(t *testing.T) {
-	if testing.Short() {
+	if isShort() {
 		t.Skip("it is slow with the race detector")
 	}
 	check(t, drawElections(227), options{mayBeSlow: true})
