@@ -109,6 +109,9 @@ type Findings struct {
 	ending map[uint64]int // by record key: the index of a new value that ends its mark
 
 	rewritten map[uint64]int // by record key: the index of its last record that is stored again, or was unresolved
+
+	followers    []follower     // see races.go
+	lastFollower map[uint64]int // by record key: an index in followers
 }
 
 // Memory holds what only one process knows.
@@ -162,7 +165,11 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 			put(&f.rewritten, r.RecordKey, i)
 		}
 		isKnown, isUnchecked := inBatch.isKnown(i), r.ID == ID{} && b.Sender != 0
-		f.noteRecord(i, isAgain || r.Deletes || isUnchecked || !isKnown && isUnresolved, isKnown)
+		isOld := isAgain || r.Deletes || isUnchecked || !isKnown && isUnresolved
+		f.noteRecord(i, isOld, isKnown)
+		if isAgain || !isKnown {
+			f.noteFollower(i, isOld)
+		}
 	}
 	return f
 }

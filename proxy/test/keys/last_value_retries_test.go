@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
@@ -104,10 +102,7 @@ func (c retryCase) run(t *testing.T) {
 	t.Parallel()
 	store := storeThatOutlivesKills(t, c.place)
 	r, liar := NewLyingRig(t, WithCode(InDoubt), ByHeader, store)
-	compact := []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}
-	admin := kadm.NewClient(r.Client(t, kgo.SeedBrokers(r.Broker.ListenAddrs()...)))
-	_, err := admin.AlterTopicConfigs(t.Context(), compact, Topic)
-	Expect(t, "switching compaction on", err, nil)
+	compactTopic(t, r)
 
 	direct, producerID := r.Direct(t), func() int64 { return -1 }
 	if c.idempotent {

@@ -80,6 +80,8 @@ type Decision struct {
 	JoinedBytes    []byte
 	SlotUnreadable bool   // one of its slots could not be read
 	Counted        []bool // for each record, whether an earlier turn has counted it as stored; nil if none has
+	// Raced says why records are stored again that MarkReplays has not returned.
+	Raced []replay.Cause
 
 	replay       *replay.Findings       // nil if the batch has no RecordKeys
 	end          int64                  // see replay.Written

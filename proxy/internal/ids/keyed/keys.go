@@ -64,7 +64,8 @@ type Keys struct {
 
 	compacted   map[[16]byte]bool // by topic id
 	logEnds     logEnds
-	paused      map[Partition]time.Time // see Pause
+	paused      map[Partition]time.Time         // see Pause
+	givenUp     recent.Map[keys.Slot, struct{}] // see noteGivenUp
 	firstWrites firstwrite.Table
 	shutdownAt  time.Time // see IsShutdownLate
 }
@@ -83,7 +84,7 @@ func New(cfg Config) (*Keys, error) {
 		compacted: make(map[[16]byte]bool),
 		logEnds:   logEnds{current: make(map[topics.Partition]int64)},
 	}
-	k.marks.Min = minRecordKeys
+	k.marks.Min, k.givenUp.Min = minRecordKeys, minGivenUp
 	k.rules.Store(newRules(cfg.Rules, cfg.Window))
 	if cfg.Store != nil {
 		k.store = &sharedStore{k: k, server: cfg.Store}

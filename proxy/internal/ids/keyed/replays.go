@@ -158,7 +158,7 @@ func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 	defer k.mu.Unlock()
 	kb.replay = k.replays.FindRepeats(k.replayOf(kb, kb.RecordKeys))
 	kb.RecordKeys = nil // later turns would find the batch's own records stored
-	return k.changeIDs(kb)
+	return k.changeIDs(kb, k.dueRepeats(kb))
 }
 
 // NoteUnresolved is called after ids of the verdict's claim were freed, although their records may be stored. These
@@ -184,7 +184,7 @@ func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
 	k.store.saveUnresolved(kb, free)
 	k.withOld.Store(kb.TopicID, nil)
 	kb.replay = k.replays.FindAfterUnresolved(kb.replay, k.replayOf(kb, rows))
-	k.changeIDs(kb)
+	k.changeIDs(kb, kb.replay.Again)
 	return true
 }
 
@@ -233,12 +233,12 @@ func (kb *Batch) recordsOf(rows []keys.Row) []replay.Record {
 
 // changeIDs gives another id, or none, to each repeat that the core wants stored again, and opens the marks of all old
 // records. It returns the causes.
-func (k *Keys) changeIDs(kb *Batch) (causes []replay.Cause) {
+func (k *Keys) changeIDs(kb *Batch, repeats []replay.Again) (causes []replay.Cause) {
 	var refusal *keys.Refusal
-	if len(kb.replay.Again) > 0 {
+	if len(repeats) > 0 {
 		refusal = kb.Table.Refuses(kb.Records)
 	}
-	for _, again := range kb.replay.Again {
+	for _, again := range repeats {
 		switch r := &kb.Records[again.Index]; {
 		case refusal != nil && slices.Contains(refusal.Records, again.Index):
 			continue // the record is a conflict, not a repeat
@@ -251,6 +251,9 @@ func (k *Keys) changeIDs(kb *Batch) (causes []replay.Cause) {
 			}
 		}
 		causes = append(causes, again.Cause)
+		if kb.offsets != nil {
+			kb.offsets[again.Index] = replay.NoOffset
+		}
 	}
 	k.changeMarks(kb, kb.replay.Openings())
 	return causes
@@ -300,7 +303,7 @@ func (k *Keys) countRetried(kb *Batch) (n int32) {
 
 // setStates tells the core for each record whether its id is stored or pending, and from which offset on.
 func (kb *Batch) setStates(all []replay.Record) {
-	var slots map[keys.Key]*keys.Slot // made only if an id is pending
+	var claims map[keys.Key]*keys.Claim // made only if an id is pending
 	for i := range all {
 		r := &all[i]
 		if r.RecordKey == 0 || r.ID == (replay.ID{}) {
@@ -311,15 +314,15 @@ func (kb *Batch) setStates(all []replay.Record) {
 		case stored:
 			r.State, r.From = replay.Stored, at.Offset
 		case kb.isPending(kb.Records[i]):
-			if slots == nil {
-				slots = pendingSlots(kb.Table)
+			if claims == nil {
+				claims = pendingClaims(kb.Table)
 			}
-			slot := slots[r.ID]
-			if slot == nil || *slot == kb.NewSlot || slices.Contains(kb.UnusedSlots, *slot) {
+			c := claims[r.ID]
+			if c == nil || kb.isOwn(c.Slot) {
 				continue
 			}
-			r.State, r.From, r.Slot = replay.Pending, slot.From, digest(*slot)
-			at.Partition = slot.Partition
+			r.State, r.From, r.Slot = replay.Pending, c.Slot.From, digest(c.Slot)
+			at.Partition = c.Slot.Partition
 		default:
 			continue
 		}
@@ -334,15 +337,15 @@ func (kb *Batch) isPending(r keys.Record) bool {
 	return r.Key != keys.Key{} && kb.Table.Continues([]keys.Record{r})
 }
 
-// pendingSlots returns the slot of each id that is pending in a table.
-func pendingSlots(t *keys.Table) map[keys.Key]*keys.Slot {
-	slots := make(map[keys.Key]*keys.Slot, t.Pending())
+// pendingClaims returns the claim of each id that is pending in a table.
+func pendingClaims(t *keys.Table) map[keys.Key]*keys.Claim {
+	claims := make(map[keys.Key]*keys.Claim, t.Pending())
 	for _, c := range t.Claims() {
 		for _, r := range c.Records() {
-			slots[r.Key] = &c.Slot
+			claims[r.Key] = c
 		}
 	}
-	return slots
+	return claims
 }
 
 // noteEnd records that the slot of the batch's verdict holds n records from an offset on, which may be unknown.
@@ -369,6 +372,19 @@ func (kb *Batch) NoteWritten(offset int64) {
 	}
 }
 
+// offsetOf returns the offset of record i in the batch's partition, or replay.NoOffset. The lock is held.
+func (kb *Batch) offsetOf(i int) int64 {
+	if kb.offsets != nil && kb.offsets[i] != replay.NoOffset {
+		return kb.offsets[i]
+	}
+	if kb.Table != nil {
+		if at, stored := kb.Table.Place(kb.Records[i].Key); stored && at.Partition == kb.Producer.Partition {
+			return at.Offset
+		}
+	}
+	return replay.NoOffset
+}
+
 // storeReplay tells the core that a batch's client gets a success.
 func (k *Keys) storeReplay(kb *Batch) {
 	if kb.replay == nil {
@@ -377,19 +393,8 @@ func (k *Keys) storeReplay(kb *Batch) {
 	kb.AwaitOpenings()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	offsetOf := func(i int) int64 {
-		if kb.offsets != nil && kb.offsets[i] != replay.NoOffset {
-			return kb.offsets[i]
-		}
-		if kb.Table != nil {
-			if at, stored := kb.Table.Place(kb.Records[i].Key); stored && at.Partition == kb.Producer.Partition {
-				return at.Offset
-			}
-		}
-		return replay.NoOffset
-	}
 	k.enforced.SetTime(time.Now().UnixMilli())
-	k.changeMarks(kb, k.replays.Stored(kb.replay, replay.Written{End: kb.end, OffsetOf: offsetOf}))
+	k.changeMarks(kb, k.replays.Stored(kb.replay, replay.Written{End: kb.end, OffsetOf: kb.offsetOf}))
 }
 
 // NoteStoredWithoutSlot is NoteClientSuccess for a batch that has needed no slot. It lies at an offset, which may be unknown.
@@ -407,9 +412,10 @@ func (k *Keys) NoteStoredWithoutSlot(kb *Batch, offset int64) {
 
 // failReplay tells the core that a batch's client gets no success.
 func (k *Keys) failReplay(kb *Batch) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.noteGivenUp(kb)
 	if kb.replay != nil {
-		k.mu.Lock()
-		defer k.mu.Unlock()
 		k.replays.Failed(kb.replay)
 	}
 }

@@ -76,6 +76,9 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 func (s *sharedStore) BeginTurn(kb *Batch) { kb.withoutDigest.note(kb) }
 
 func (s *sharedStore) EndTurn(kb *Batch, isStale bool) {
+	s.k.mu.Lock()
+	s.k.repeatRaced(kb)
+	s.k.mu.Unlock()
 	kb.repeatEarlyTombstones(s.k)
 	kb.withoutDigest.reset(s.k, kb)
 	kb.LookedUp = !isStale && kb.CanSkipLookup()

@@ -22,6 +22,7 @@ func (k *Keys) Submit(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) 
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.store.registerTopic(kb.TopicID, kb)
+	k.repeatRaced(kb)
 	return k.submit(kb, kb.Table.LookUp(kb.Records), mayBeForgotten)
 }
 
@@ -31,6 +32,7 @@ func (k *Keys) SubmitIfNoneStored(kb *Batch, mayBeForgotten func(*Batch, *keys.C
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.store.registerTopic(kb.TopicID, kb)
+	k.repeatRaced(kb)
 	found := kb.Table.LookUp(kb.Records)
 	if found.Knows() {
 		return false
@@ -65,6 +67,8 @@ func (k *Keys) submit(kb *Batch, found keys.Lookup, mayBeForgotten func(*Batch, 
 	case mayBeForgotten(kb, c):
 		kb.Table.Taken(c) // so that the log is read
 		v = kb.Table.Submit(kb.Records, kb.NewSlot)
+	case c.Slot != kb.NewSlot && kb.writesOld(): // the slot may lie too early
+		v.Last = false
 	}
 	return v
 }

@@ -96,8 +96,7 @@ func (u *undigested) note(kb *Batch) {
 }
 
 // reset removes the synthetic keys.Key from each record that the turn has not stored, since the store must not be
-// asked for it. That record is written later. If it is a tombstone, it would delete the values that follow it
-// in the batch, so those are written again, too.
+// asked for it. That record is written later.
 func (u *undigested) reset(k *Keys, kb *Batch) {
 	if len(u.indexes) == 0 || kb.Verdict.Claim == nil || !kb.Verdict.Claim.Over() {
 		return
@@ -109,16 +108,6 @@ func (u *undigested) reset(k *Keys, kb *Batch) {
 	for _, i := range u.indexes {
 		if !stored[i] {
 			kb.Records[i].Key = keys.Key{}
-		}
-	}
-	deletedLater := make(map[uint64]bool)
-	for i, row := range u.recordKeys {
-		switch {
-		case row.Key == 0:
-		case row.Deletes && !stored[i]:
-			deletedLater[row.Key] = true
-		case stored[i] && deletedLater[row.Key]:
-			kb.dropID(i)
 		}
 	}
 }

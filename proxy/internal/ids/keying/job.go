@@ -187,6 +187,7 @@ func (j *job) end(err error) {
 			j.cfg.Keys.GiveUp(j.kb)
 		}
 		j.releaseSlots()
+		j.noticeStoredAgain(j.kb, j.kb.Raced)
 	}
 	close(j.done)
 	failure := j.failureFor(err)

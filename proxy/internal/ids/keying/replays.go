@@ -69,8 +69,10 @@ func (rep *reporter) noteUnchecked(topic []byte, topicID [16]byte) {
 }
 
 // markReplays finds the repeats in a batch that must be stored again, and tells the user why.
-func (s *Step) markReplays(kb *keyed.Batch) {
-	for _, cause := range slices.Compact(kb.MarkReplays(s.cfg.Keys)) {
+func (s *Step) markReplays(kb *keyed.Batch) { s.noticeStoredAgain(kb, kb.MarkReplays(s.cfg.Keys)) }
+
+func (s *Step) noticeStoredAgain(kb *keyed.Batch, causes []replay.Cause) {
+	for _, cause := range slices.Compact(causes) {
 		if kb.Rule.Precaution == keyed.PrecautionOn && cause != replay.AfterTombstone { // the user has asked for it
 			continue
 		}

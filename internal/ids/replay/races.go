@@ -1,0 +1,103 @@
+package replay
+
+// Two producers may send the same records at the same time. What FindRepeats has found is then soon outdated:
+//
+//   - The other producer stores a value that was new, ahead of the old record that precedes it in this batch. That value is
+//     now a repeat, and must be stored again.
+//   - A repeat's first copy is still on its way. If the repeat were stored again at once, that copy could land after newer
+//     values. So the caller first settles its slot; see Defer.
+//
+// Hence the caller asks FindRaced before each write of a batch, and after each that was not its last.
+
+// unknownEnd stands for the end of a record that may lie anywhere, or is not written yet.
+const unknownEnd = 1<<63 - 1
+
+// follower is a record that the batch has to write: an old one, or one after an old one of its record key.
+type follower struct {
+	index  int
+	before int   // the previous follower of that record key, or −1
+	floor  int64 // a deferred repeat needs a copy from this offset on; 0 for other records
+	cause  Cause
+}
+
+// noteFollower is called for each record that the batch has to write.
+func (f *Findings) noteFollower(i int, isOld bool) {
+	recordKey := f.batch.Records[i].RecordKey
+	before, follows := f.lastFollower[recordKey]
+	one := follower{index: i, before: before, cause: AfterOldValue}
+	switch {
+	case !follows && !isOld:
+		return
+	case !follows:
+		one.before = -1
+	case f.batch.Records[f.followers[before].index].Deletes:
+		one.cause = AfterTombstone
+	}
+	put(&f.lastFollower, recordKey, len(f.followers))
+	f.followers = append(f.followers, one)
+}
+
+// WritesOld reports whether the batch has to write an old record. Otherwise FindRaced finds nothing.
+func (f *Findings) WritesOld() bool { return len(f.followers) > 0 }
+
+// Defer returns Again without the repeats whose first copies may be on their way. FindRaced returns those if they land too early.
+func (f *Findings) Defer(isOnItsWay func(i int) bool) (kept []Again) {
+	next := 0
+	for _, again := range f.Again {
+		r := &f.batch.Records[again.Index]
+		if r.Deletes || !isOnItsWay(again.Index) {
+			kept = append(kept, again)
+			continue
+		}
+		for f.followers[next].index != again.Index {
+			next++
+		}
+		one := &f.followers[next]
+		one.cause = again.Cause
+		switch {
+		case one.before >= 0: // it only has to follow that one
+		case r.Mark.Open == 0 && (again.Cause == AfterTombstone || again.Cause == AfterOldValue):
+			one.floor = r.Mark.End
+		default:
+			one.floor = unknownEnd
+		}
+	}
+	return kept
+}
+
+// FindRaced returns the records that are stored by now, but too early, and must be stored again. stateOf tells what is known
+// of a record's newest copy; its offset is NoOffset unless it is Stored. The caller must make the Openings again.
+func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all []Again) {
+	ends := make([]int64, len(f.followers)) // each follower and those before it lie before this offset
+	inBatch := lookAhead{records: f.batch.Records}
+	for n := range f.followers {
+		one := &f.followers[n]
+		if one.before >= 0 {
+			ends[n] = ends[one.before]
+		}
+		floor := max(one.floor, ends[n])
+		state, offset := stateOf(one.index)
+		if state != Pending {
+			one.floor = 0
+		}
+		isRaced := state == Stored && floor > 0 && offset < floor && !inBatch.isDeletedLater(one.index)
+		if isRaced {
+			all = append(all, Again{Index: one.index, Cause: one.cause})
+			f.noteRaced(one.index)
+		}
+		if ends[n] = max(ends[n], offset+1); isRaced || offset == NoOffset {
+			ends[n] = unknownEnd
+		}
+	}
+	return all
+}
+
+// noteRaced records that record i is an old one after all.
+func (f *Findings) noteRaced(i int) {
+	recordKey := f.batch.Records[i].RecordKey
+	put(&f.old, recordKey, max(i, f.old[recordKey]))
+	put(&f.rewritten, recordKey, max(i, f.rewritten[recordKey]))
+	if f.ending[recordKey] <= i {
+		delete(f.ending, recordKey)
+	}
+}

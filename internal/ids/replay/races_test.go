@@ -1,0 +1,65 @@
+package replay
+
+import (
+	"slices"
+	"testing"
+)
+
+// Offsets of records that are not stored.
+const isFree, isPending = -2, -3
+
+// racedAt returns the records that FindRaced finds if the batch's records have these offsets.
+func racedAt(f *Findings, offsets ...int64) (indexes []int) {
+	for _, again := range f.FindRaced(func(i int) (State, int64) {
+		switch offsets[i] {
+		case isFree:
+			return New, NoOffset
+		case isPending:
+			return Pending, NoOffset
+		}
+		return Stored, offsets[i]
+	}) {
+		indexes = append(indexes, again.Index)
+	}
+	return indexes
+}
+
+// A batch has a new value, a tombstone, two more new values, and one for another record key.
+func TestValuesThatAnotherProducerStoresMeanwhile(t *testing.T) {
+	for name, c := range map[string]struct {
+		offsets []int64
+		want    []int
+	}{
+		"nothing is stored":            {[]int64{isFree, isFree, isFree, isFree, isFree}, nil},
+		"they are only pending":        {[]int64{isPending, isFree, isPending, isPending, isPending}, nil},
+		"the tombstone is not written": {[]int64{1, isFree, 2, 3, 4}, []int{2, 3}},
+		"it lies before them":          {[]int64{1, 2, 3, 4, 0}, nil},
+		"it lies between them":         {[]int64{1, 3, 2, 4, 0}, []int{2, 3}},
+		"its offset is not known":      {[]int64{1, NoOffset, 3, isFree, 0}, []int{2}},
+		"a value's offset is unknown":  {[]int64{1, 2, 3, NoOffset, 0}, []int{3}},
+	} {
+		f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: -1}, Records: []Record{
+			{RecordKey: 1, ID: ID{1}}, {RecordKey: 1, Deletes: true}, {RecordKey: 1, ID: ID{2}}, {RecordKey: 1, ID: ID{3}}, {RecordKey: 2, ID: ID{4}},
+		}})
+		if got := racedAt(f, c.offsets...); !slices.Equal(got, c.want) {
+			t.Errorf("%s: the records %v are stored again, want %v", name, got, c.want)
+		}
+		if isLastNew := !slices.Contains(c.want, 3); f.HasClosings() != isLastNew {
+			t.Errorf("%s: that a new value ends the mark is %v", name, f.HasClosings())
+		}
+	}
+}
+
+// A tombstone lies at offset 4. Another producer is still writing the first copy of a repeat.
+func TestRepeatWaitsForItsFirstCopy(t *testing.T) {
+	for offset, want := range map[int64][]int{3: {0}, NoOffset: {0}, 5: nil, isFree: nil} {
+		none := Stamp{ProducerID: -1}
+		f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Mark: Mark{End: 5, By: none}}}})
+		if due := f.Defer(func(int) bool { return true }); due != nil || racedAt(f, isPending) != nil {
+			t.Fatal("it is stored again while its first copy can still land")
+		}
+		if got := racedAt(f, offset); !slices.Equal(got, want) {
+			t.Errorf("with a first copy at %d, the records %v are stored again, want %v", offset, got, want)
+		}
+	}
+}

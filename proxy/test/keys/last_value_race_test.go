@@ -1,0 +1,123 @@
+package keys_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/tier"
+)
+
+// raceCase describes producers that send the same records at the same time, as when two runs of a job overlap.
+type raceCase struct {
+	place      string // of the ids; with a shared store, each producer has an Oncegate of its own
+	idempotent bool
+	compacted  bool // so the precaution holds
+	tombstones bool // a third of the records are tombstones without an id
+	producers  int
+}
+
+func TestRacingProducersKeepLastValues_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	t.Parallel()
+	for _, place := range []string{"journal", "shared"} {
+		c := raceCase{place: place, idempotent: true, tombstones: true, producers: 2}
+		t.Run(place, c.run)
+	}
+}
+
+func TestEveryRaceKeepsLastValues_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	for _, place := range []string{"memory", "journal", "shared"} {
+		for bits := range 1 << 4 {
+			has := func(bit int) bool { return bits>>bit&1 == 1 }
+			c := raceCase{place: place, idempotent: has(0), compacted: has(1), tombstones: has(2), producers: 2 + bits>>3}
+			t.Run(fmt.Sprintf("%+v", c), c.run)
+		}
+	}
+}
+
+func (c raceCase) run(t *testing.T) {
+	t.Parallel()
+	store := storeThatOutlivesKills(t, c.place)
+	r := NewRig(t, ByHeader, store)
+	if c.compacted {
+		compactTopic(t, r)
+	}
+	direct, racers := r.Direct(t), make([]racer, c.producers)
+	for n := range racers {
+		if n > 0 && c.place == "shared" {
+			r = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader, store)
+		}
+		racers[n] = racer{client: r.DialAs(t, r.BrokerAddr, fmt.Sprint("job", n)), producerID: -1}
+		if c.idempotent {
+			racers[n].producerID = direct.ProducerID()
+		}
+	}
+
+	want := make(map[string]string)
+	for round := range 100 {
+		words := c.drawRecords(round, want)
+		var running sync.WaitGroup
+		for n := range racers {
+			running.Go(func() { racers[n].send(t, words) })
+		}
+		running.Wait()
+	}
+
+	logs := make(map[string][]string)
+	for _, record := range direct.Records() {
+		logs[string(record.Key)] = append(logs[string(record.Key)], string(record.Value))
+	}
+	for key, last := range want {
+		if log := logs[key]; len(log) == 0 || log[len(log)-1] != last {
+			t.Errorf("%s has the values %q, and should end with %q", key, log, last)
+		}
+	}
+}
+
+// drawRecords returns the words for rows of a round, and notes the last value of each record key.
+func (c raceCase) drawRecords(round int, last map[string]string) (words []string) {
+	for n := range 20 {
+		key := fmt.Sprintf("k%d-%d", round, rand.IntN(4))
+		if c.tombstones && rand.IntN(3) == 0 {
+			words, last[key] = append(words, key), ""
+		} else {
+			words, last[key] = append(words, fmt.Sprintf("%s=%d#%[1]s=%[2]d", key, n)), fmt.Sprint(n)
+		}
+	}
+	return words
+}
+
+type racer struct {
+	client     *Client
+	producerID int64
+	sequence   int32
+}
+
+// send sends records in batches of random sizes.
+func (r *racer) send(t *testing.T, words []string) {
+	for len(words) > 0 {
+		n := min(len(words), 1+rand.IntN(10))
+		req := rows(strings.Join(words[:n], " "))
+		if r.producerID >= 0 {
+			wire.StampBatch(req.Topics[0].Partitions[0].Records, r.producerID, 0, r.sequence)
+		}
+		Expect(t, "a racer's error", r.client.Produce(req)[0].Code, 0)
+		words, r.sequence = words[n:], r.sequence+int32(n)
+	}
+}
+
+func compactTopic(t *testing.T, r *Rig) {
+	compact := []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}
+	admin := kadm.NewClient(r.Client(t, kgo.SeedBrokers(r.Broker.ListenAddrs()...)))
+	_, err := admin.AlterTopicConfigs(t.Context(), compact, Topic)
+	Expect(t, "switching compaction on", err, nil)
+}
