@@ -8,8 +8,8 @@ import (
 )
 
 // A client may give up on a hanging broker, and disconnect while many of its requests are waiting. Kafka alone
-// would store the first one, and may drop the others with the connection. Oncegate writes them all. So when it
-// skips their retries, it may have stopped duplicates that Kafka alone would not have had.
+// would store the first one, and may drop the others with the connection. Oncegate may write more of them. So
+// when it skips their retries, it may have stopped duplicates that Kafka alone would not have had.
 
 // Abandoned counts the messages of those other requests, for each client. The zero value is ready for use.
 type Abandoned struct {
