@@ -1,5 +1,7 @@
 package replay
 
+import "slices"
+
 // Two producers may send the same records at the same time. What FindRepeats has found is then soon outdated:
 //
 //   - The other producer stores a value that was new, ahead of the old record that precedes it in this batch. That value is
@@ -63,6 +65,20 @@ func (f *Findings) Defer(isOnItsWay func(i int) bool) (kept []Again) {
 		}
 	}
 	return kept
+}
+
+// NeedsLogEnd reports whether a deferred repeat has to follow an old record whose offset is not known.
+func (f *Findings) NeedsLogEnd() bool {
+	return slices.ContainsFunc(f.followers, func(one follower) bool { return one.floor == unknownEnd })
+}
+
+// NoteLogEnd takes the partition's high watermark, read after FindRepeats. All acknowledged records lie before it.
+func (f *Findings) NoteLogEnd(end int64) {
+	for n := range f.followers {
+		if one := &f.followers[n]; one.floor == unknownEnd {
+			one.floor = end
+		}
+	}
 }
 
 // FindRaced returns the records that are stored by now, but too early, and must be stored again. stateOf tells what is known

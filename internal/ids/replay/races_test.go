@@ -52,14 +52,19 @@ func TestValuesThatAnotherProducerStoresMeanwhile(t *testing.T) {
 
 // A tombstone lies at offset 4. Another producer is still writing the first copy of a repeat.
 func TestRepeatWaitsForItsFirstCopy(t *testing.T) {
-	for offset, want := range map[int64][]int{3: {0}, NoOffset: {0}, 5: nil, isFree: nil} {
-		none := Stamp{ProducerID: -1}
-		f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Mark: Mark{End: 5, By: none}}}})
-		if due := f.Defer(func(int) bool { return true }); due != nil || racedAt(f, isPending) != nil {
-			t.Fatal("it is stored again while its first copy can still land")
-		}
-		if got := racedAt(f, offset); !slices.Equal(got, want) {
-			t.Errorf("with a first copy at %d, the records %v are stored again, want %v", offset, got, want)
+	none := Stamp{ProducerID: -1}
+	for _, mark := range []Mark{{End: 5, By: none}, {Open: 1, By: none}} {
+		for offset, want := range map[int64][]int{3: {0}, NoOffset: {0}, 5: nil, isFree: nil} {
+			f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Mark: mark}}})
+			if due := f.Defer(func(int) bool { return true }); due != nil || racedAt(f, isPending) != nil {
+				t.Fatal("it is stored again while its first copy can still land")
+			}
+			if f.NeedsLogEnd() {
+				f.NoteLogEnd(5)
+			}
+			if got := racedAt(f, offset); !slices.Equal(got, want) {
+				t.Errorf("%+v: with a first copy at %d, the records %v are stored again, want %v", mark, offset, got, want)
+			}
 		}
 	}
 }

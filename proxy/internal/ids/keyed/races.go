@@ -46,6 +46,17 @@ func (kb *Batch) isOwn(slot keys.Slot) bool {
 
 func (kb *Batch) writesOld() bool { return kb.replay != nil && kb.replay.WritesOld() }
 
+// LearnLogEnd calls read if the batch needs its partition's high watermark before it writes. If that fails, a repeat may be
+// stored again without need.
+func (kb *Batch) LearnLogEnd(read func() (int64, error)) {
+	if !kb.writesOld() || !kb.replay.NeedsLogEnd() {
+		return
+	}
+	if end, err := read(); err == nil {
+		kb.replay.NoteLogEnd(end)
+	}
+}
+
 // repeatRaced changes the ids of the records that another batch has stored too early. The lock is held.
 func (k *Keys) repeatRaced(kb *Batch) {
 	if !kb.writesOld() {

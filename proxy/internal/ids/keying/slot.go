@@ -38,6 +38,7 @@ func (j *job) fillSlot() (err error) {
 		if closed, err := j.login.CloseUnused(j.ctx, kb); closed || err != nil {
 			return err
 		}
+		kb.LearnLogEnd(func() (int64, error) { return j.w.Log().End(j.ctx) })
 	}
 	to, finish, err := j.writerFor(v.Claim.Slot)
 	if err != nil {

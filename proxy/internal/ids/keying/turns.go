@@ -160,8 +160,7 @@ func (j *job) carryOut() (isOver bool, err error) {
 		j.w.TakeTime()
 	}
 	switch {
-	case j.mustHalve():
-		j.halve()
+	case j.splitIfNeeded():
 		return true, nil
 	case kb.Missing == keys.LacksState:
 		return false, j.readState()
@@ -231,25 +230,37 @@ func (j *job) noteOwnRecords() {
 	}
 }
 
-// mustHalve reports whether the parts need separate verdicts. Then it undoes the verdict.
-func (j *job) mustHalve() bool {
+// splitIfNeeded reports whether the parts need separate verdicts. Then it undoes the verdict, and gives them back.
+func (j *job) splitIfNeeded() bool {
 	kb, v := j.kb, &j.kb.Verdict
 	switch {
 	case len(kb.Parts) == 1:
-		return false
-	case kb.Missing == keys.LacksSlot: // the broker may have the first part under that producer id already
-		return kb.MayReuseProducerID(j.cfg.Keys)
+	case kb.Missing == keys.LacksSlot:
+		if kb.MayReuseProducerID(j.cfg.Keys) { // the broker may have the first part under that producer id already
+			j.halve()
+		}
 	case v.Claim != nil && v.Claim == kb.NewClaim && v.LeavesStep(kb.BaseSequence): // the stored sequence numbers would no longer match
 		j.store.Refused(kb)
-		return true
+		j.halve()
 	case !j.isLastTurn() && j.isOwn(v.Claim) && slices.ContainsFunc(kb.WithoutID, j.writes) && j.hasValueWithoutID():
 		// If a later turn is refused, such a value would be written again. And the next job would not know of a tombstone that
-		// was written before the halving.
+		// was written before the split.
 		j.store.Withdraw(kb)
 		j.store.Release(j.ctx, kb) // pending ids would make the next jobs take turns, too
-		return true
+		j.limit = j.partsOfTurn()
 	}
-	return false
+	return j.limit > 0
+}
+
+// partsOfTurn returns how many parts the verdict would complete, but at least one, and not all.
+func (j *job) partsOfTurn() (count int) {
+	write := j.kb.Verdict.Write
+	for _, sh := range j.shares() {
+		if sh.end <= write[len(write)-1]+1 {
+			count++
+		}
+	}
+	return max(1, min(count, len(j.kb.Parts)-1))
 }
 
 // isOwn reports whether a claim's slot is one that this job has reserved.
