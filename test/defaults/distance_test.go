@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/redis"
 )
 
 // The tests with a distant Kafka run before the others, whose load would add to their waits. Each
@@ -34,18 +35,41 @@ func onFirstBroker(all []*kafka.Broker, _ bool) [][]int32 { return [][]int32{{al
 
 func TestDistantLeadersFail(t *testing.T) {
 	onlyInFull(t)
-	onePartition := func(all []*kafka.Broker, _ bool) [][]int32 { return spread(all)[:1] }
 	for _, away := range []time.Duration{near, far, farthest} {
-		t.Run(away.String(), func(t *testing.T) {
-			st := startStage(t, setting{libraries: chosen(t), brokers: 3, away: away, raisesAcks0: true, replicas: onePartition})
-			l := &leaders{stage: st, order: st.cluster.Brokers()}
-			run(t, "elections", l.elections)
-			run(t, "rolling restart", l.rollingRestart)
-			run(t, "killed", l.killed)
-			run(t, "frozen", l.frozen)
-			run(t, "cut connections", l.cutConnections)
-			st.recount(t)
-		})
+		t.Run(away.String(), func(t *testing.T) { failLeaders(t, away) })
+	}
+}
+
+func TestLeadersFailUnderARule(t *testing.T) {
+	onlyInFull(t)
+	const rule = "IDEMPOTENCY_KEYS=*-through content enforce window=1h"
+	t.Run("memory", func(t *testing.T) { failLeaders(t, farthest, rule).requireIDs(t) })
+	t.Run("Redis", func(t *testing.T) {
+		failLeaders(t, far, rule, "IDEMPOTENCY_STORE=redis://"+redis.Start(t).Addr).requireIDs(t)
+	})
+}
+
+// failLeaders plays each fault of a leader. rule is that of setting.
+func failLeaders(t *testing.T, away time.Duration, rule ...string) *stage {
+	onePartition := func(all []*kafka.Broker, _ bool) [][]int32 { return spread(all)[:1] }
+	st := startStage(t, setting{libraries: chosen(t), brokers: 3, away: away, raisesAcks0: true, rule: rule, replicas: onePartition})
+	l := &leaders{stage: st, order: st.cluster.Brokers()}
+	run(t, "elections", l.elections)
+	run(t, "rolling restart", l.rollingRestart)
+	run(t, "killed", l.killed)
+	run(t, "frozen", l.frozen)
+	run(t, "cut connections", l.cutConnections)
+	st.recount(t)
+	return st
+}
+
+// requireIDs fails unless each Oncegate has applied its rule to all messages.
+func (st *stage) requireIDs(t *testing.T) {
+	for _, p := range st.playing() {
+		count := func(result string) int { return p.gate.Metric(t, `oncegate_keyed_records_total{result="`+result+`"}`) }
+		if ids, passed := p.gate.Metric(t, "oncegate_keys"), count("no_key")+count("unchecked"); ids == 0 || passed > 0 {
+			t.Errorf("%s: Oncegate knows %d ids, and has stored %d messages without a check", p.Name, ids, passed)
+		}
 	}
 }
 

@@ -73,6 +73,7 @@ type side struct {
 	bootstrap []string
 	queue     chan *message // to the producer
 	withRows  bool          // half of the messages are values of rows
+	allDiffer bool          // a rule would skip equal messages
 
 	mu         sync.Mutex
 	byName     map[string]*message
@@ -131,7 +132,7 @@ func (s *side) watch(t *testing.T, program *clients.Untuned) {
 	})
 }
 
-// hand gives the producer n messages. Every fourth is equal to others of its phase and size.
+// hand gives the producer n messages. Every fourth is equal to others of its phase and size, unless allDiffer is set.
 func (s *side) hand(phase, n, size int) {
 	for range n {
 		s.queue <- s.next(phase, size)
@@ -143,7 +144,7 @@ func (s *side) next(phase, size int) *message {
 	defer s.mu.Unlock()
 	s.handed++
 	s.unanswered++
-	equal := s.handed%4 == 0
+	equal := s.handed%4 == 0 && !s.allDiffer
 	name, version := fmt.Sprint("order-", s.handed), 0
 	switch {
 	case equal:

@@ -55,6 +55,7 @@ type setting struct {
 	brokers     int
 	away        time.Duration // a round trip to Kafka, for Oncegates and twins
 	raisesAcks0 bool          // RAISE_ACKS=always
+	rule        []string      // further settings, with which Oncegate skips equal messages
 	// replicas says where a side's partitions are.
 	replicas func(all []*kafka.Broker, twin bool) [][]int32
 }
@@ -79,13 +80,17 @@ func startStage(t *testing.T, s setting) *stage {
 	for _, l := range libraries {
 		base, err := kafka.FreePorts(brokerPorts)
 		must(t, err)
-		g := gate.Start(kafka.LogsFirst(t), *binary, bootstrap, "127.0.0.1", "LOG_LEVEL=info", "RAISE_ACKS="+map[bool]string{false: "on", true: "always"}[s.raisesAcks0],
-			fmt.Sprint("BROKER_LISTEN_BASE=", base), fmt.Sprint("BROKER_LISTEN_COUNT=", brokerPorts))
+		settings := []string{
+			"LOG_LEVEL=info", "RAISE_ACKS=" + map[bool]string{false: "on", true: "always"}[s.raisesAcks0],
+			fmt.Sprint("BROKER_LISTEN_BASE=", base), fmt.Sprint("BROKER_LISTEN_COUNT=", brokerPorts),
+		}
+		g := gate.Start(kafka.LogsFirst(t), *binary, bootstrap, "127.0.0.1", append(settings, s.rule...)...)
 		st.pairs = append(st.pairs, &pair{library: l, gate: g})
 	}
 	for _, p := range st.pairs {
 		p.through = startSide(t, p.Library, []string{p.gate.Bootstrap()}, p.Name+"-through")
 		p.twin = startSide(t, p.Library, bootstrap, p.Name+"-twin")
+		p.through.allDiffer, p.twin.allDiffer = s.rule != nil, s.rule != nil
 	}
 	st.readLogs(t)
 	go st.feed(t)
