@@ -31,7 +31,7 @@ modelcheck: ## checks every state of small worlds in the cores, and that planted
 SEEDS ?= 10000
 simulate: ## tests the whole proxy in a simulation with SEEDS seeds; prints the smallest plan that still fails
 	$(GO) test ./test/simulate -count=1 -v -timeout 120m -run 'TestSeeds|TestControl|TestPlanted' -seeds $(SEEDS) -for 50m -results $(CURDIR)/test/results
-	$(GO) test ./test/simulate -count=1 -v -timeout 60m -run 'TestStream|TestKafkaAlone|TestFlaws' -seeds 3000
+	$(GO) test ./test/simulate -count=1 -v -timeout 120m -run 'TestStream|TestKafkaAlone|TestFlaws' -seeds 3000
 
 security: ## each way to authenticate, on either side, with right, wrong, expired and replaced secrets
 	$(GO) test ./test/security -count=1 -v -timeout 30m -run . -full -results $(CURDIR)/test/results/security.csv

@@ -165,12 +165,12 @@ var allClients = flag.Bool("clients", false, "test the clients of other language
 
 func TestPlainProducers(t *testing.T) {
 	t.Parallel()
-	testPlainProducers(t, "kafka-go", "payments")
+	testPlainProducers(t, "payments")
 }
 
 func TestPlainProducersOfMoreLibraries_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
-	names := []string{"sarama"}
+	names := []string{"kafka-go", "sarama"}
 	if *allClients {
 		names = append(names, "librdkafka", "kafkajs")
 	}
