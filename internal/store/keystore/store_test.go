@@ -145,6 +145,9 @@ func TestClaims(t *testing.T) {
 func TestFreeAgain(t *testing.T) {
 	server := redis.Start(t)
 	a, b := open(t, nil, server.Addr), open(t, nil, server.Addr)
+	await(t, "the first look", func() bool { return b.since.Load() > 0 })
+	b.stop() // otherwise its loop may still be sending an update when ping returns
+	<-b.ended
 	a.claim(t, 1, "x")
 	found := func(s *opened, marks []uint64) {
 		was := batch(1, "x")
