@@ -22,11 +22,15 @@ type Held struct {
 //
 // claimed reports whether ids are pending in newSlot now. Then newSlot must never be used for other records.
 func Shared(batch []Record, held []Held, newSlot Slot) (t *Table, claimed bool) {
-	t = NewTable(NewWindow(len(batch), 0))
-	t.shared = true
 	// If ids are pending in other slots, the records have to be written in turns, to keep their
 	// order. Then newSlot is treated like the other slots.
 	onlyNewSlot := !slices.ContainsFunc(held, func(h Held) bool { return !h.Stored && h.Slot != newSlot && h.Slot != Slot{} })
+	size := len(batch)
+	if !onlyNewSlot { // a turn may store a record again, under a synthetic id; that must not push another id out
+		size *= 2
+	}
+	t = NewTable(NewWindow(size, 0))
+	t.shared = true
 	var claims map[Slot]*Claim
 	for i, r := range batch {
 		h := &held[i]

@@ -14,33 +14,47 @@ import "slices"
 // unknownEnd stands for the end of a record that may lie anywhere, or is not written yet.
 const unknownEnd = 1<<63 - 1
 
-// follower is a record that the batch has to write: an old one, or one after an old one of its record key.
-type follower struct {
+// write is a record that the batch has to write: an old one, or one after an old one of its record key.
+type write struct {
 	index  int
-	before int   // the previous follower of that record key, or −1
+	before int   // the previous write of that record key, or −1
 	floor  int64 // a deferred repeat needs a copy from this offset on; 0 for other records
 	cause  Cause
 }
 
-// noteFollower is called for each record that the batch has to write.
-func (f *Findings) noteFollower(i int, isOld bool) {
+// noteWrite is called for each record that the batch has to write.
+func (f *Findings) noteWrite(i int, isOld bool) {
 	recordKey := f.batch.Records[i].RecordKey
-	before, follows := f.lastFollower[recordKey]
-	one := follower{index: i, before: before, cause: AfterOldValue}
+	before, follows := f.lastWrite[recordKey]
+	one := write{index: i, before: before, cause: AfterOldValue}
 	switch {
 	case !follows && !isOld:
 		return
 	case !follows:
 		one.before = -1
-	case f.batch.Records[f.followers[before].index].Deletes:
+	case f.batch.Records[f.writes[before].index].Deletes:
 		one.cause = AfterTombstone
 	}
-	put(&f.lastFollower, recordKey, len(f.followers))
-	f.followers = append(f.followers, one)
+	put(&f.lastWrite, recordKey, len(f.writes))
+	f.writes = append(f.writes, one)
+}
+
+// addWrites adds the writes of later findings on the same batch.
+func (f *Findings) addWrites(later *Findings) {
+	for _, one := range later.writes {
+		f.batch.Records[one.index].RecordKey = later.batch.Records[one.index].RecordKey // f may have ignored it
+	}
+	all := append(f.writes, later.writes...)
+	slices.SortStableFunc(all, func(a, b write) int { return a.index - b.index })
+	f.writes, f.lastWrite = nil, nil
+	for n, one := range slices.CompactFunc(all, func(a, b write) bool { return a.index == b.index }) {
+		f.noteWrite(one.index, true)
+		f.writes[n].floor, f.writes[n].cause = one.floor, one.cause
+	}
 }
 
 // WritesOld reports whether the batch has to write an old record. Otherwise FindRaced finds nothing.
-func (f *Findings) WritesOld() bool { return len(f.followers) > 0 }
+func (f *Findings) WritesOld() bool { return len(f.writes) > 0 }
 
 // Defer returns Again without the repeats whose first copies may be on their way. FindRaced returns those if they land too early.
 func (f *Findings) Defer(isOnItsWay func(i int) bool) (kept []Again) {
@@ -51,10 +65,10 @@ func (f *Findings) Defer(isOnItsWay func(i int) bool) (kept []Again) {
 			kept = append(kept, again)
 			continue
 		}
-		for f.followers[next].index != again.Index {
+		for f.writes[next].index != again.Index {
 			next++
 		}
-		one := &f.followers[next]
+		one := &f.writes[next]
 		one.cause = again.Cause
 		switch {
 		case one.before >= 0: // it only has to follow that one
@@ -69,13 +83,13 @@ func (f *Findings) Defer(isOnItsWay func(i int) bool) (kept []Again) {
 
 // NeedsLogEnd reports whether a deferred repeat has to follow an old record whose offset is not known.
 func (f *Findings) NeedsLogEnd() bool {
-	return slices.ContainsFunc(f.followers, func(one follower) bool { return one.floor == unknownEnd })
+	return slices.ContainsFunc(f.writes, func(one write) bool { return one.floor == unknownEnd })
 }
 
 // NoteLogEnd takes the partition's high watermark, read after FindRepeats. All acknowledged records lie before it.
 func (f *Findings) NoteLogEnd(end int64) {
-	for n := range f.followers {
-		if one := &f.followers[n]; one.floor == unknownEnd {
+	for n := range f.writes {
+		if one := &f.writes[n]; one.floor == unknownEnd {
 			one.floor = end
 		}
 	}
@@ -84,16 +98,16 @@ func (f *Findings) NoteLogEnd(end int64) {
 // FindRaced returns the records that are stored by now, but too early, and must be stored again. stateOf tells what is known
 // of a record's newest copy; its offset is NoOffset unless it is Stored. The caller must make the Openings again.
 func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all []Again) {
-	ends := make([]int64, len(f.followers)) // each follower and those before it lie before this offset
+	ends := make([]int64, len(f.writes)) // each write and those before it lie before this offset
 	inBatch := lookAhead{records: f.batch.Records}
-	for n := range f.followers {
-		one := &f.followers[n]
+	for n := range f.writes {
+		one := &f.writes[n]
 		if one.before >= 0 {
 			ends[n] = ends[one.before]
 		}
 		floor := max(one.floor, ends[n])
 		state, offset := stateOf(one.index)
-		if state != Pending {
+		if state == Stored { // an id that is free again may still turn out to be stored
 			one.floor = 0
 		}
 		isRaced := state == Stored && floor > 0 && offset < floor && !inBatch.isDeletedLater(one.index)

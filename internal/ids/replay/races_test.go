@@ -68,3 +68,27 @@ func TestRepeatWaitsForItsFirstCopy(t *testing.T) {
 		}
 	}
 }
+
+// The repeat's slot can't be read, so its id is freed. Then the store shows the first copy after all.
+func TestFreedRepeatIsStoredTooEarly(t *testing.T) {
+	none := Stamp{ProducerID: -1}
+	f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Mark: Mark{End: 5, By: none}}}})
+	f.Defer(func(int) bool { return true })
+	if racedAt(f, isFree) != nil || racedAt(f, 3) == nil {
+		t.Error("it must be stored again once it is known to lie before the tombstone")
+	}
+}
+
+// A batch has a repeat that becomes unresolved, and a new value. Another producer stores that value first.
+func TestValueAfterAnUnresolvedOneIsStoredMeanwhile(t *testing.T) {
+	batch := func(first State) Batch {
+		return Batch{By: Stamp{ProducerID: -1}, Records: []Record{{RecordKey: 1, ID: ID{1}, State: first}, {RecordKey: 1, ID: ID{2}}}}
+	}
+	m := NewMemory(10, 100)
+	f := m.FindRepeats(batch(Pending))
+	m.NoteUnresolved(Short(ID{1}))
+	f = m.FindAfterUnresolved(f, batch(New))
+	if got := racedAt(f, isFree, 7); !slices.Equal(got, []int{1}) {
+		t.Errorf("the records %v are stored again, want the second", got)
+	}
+}

@@ -110,8 +110,8 @@ type Findings struct {
 
 	rewritten map[uint64]int // by record key: the index of its last record that is stored again, or was unresolved
 
-	followers    []follower     // see races.go
-	lastFollower map[uint64]int // by record key: an index in followers
+	writes    []write        // see races.go
+	lastWrite map[uint64]int // by record key: an index in writes
 }
 
 // Memory holds what only one process knows.
@@ -168,7 +168,7 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 		isOld := isAgain || r.Deletes || isUnchecked || !isKnown && isUnresolved
 		f.noteRecord(i, isOld, isKnown)
 		if isAgain || !isKnown {
-			f.noteFollower(i, isOld)
+			f.noteWrite(i, isOld)
 		}
 	}
 	return f

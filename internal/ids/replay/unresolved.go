@@ -31,6 +31,7 @@ func (m *Memory) FindAfterUnresolved(earlier *Findings, b Batch) *Findings {
 		return found
 	}
 	earlier.Again = found.Again
+	earlier.addWrites(found)
 	for recordKey, i := range found.old {
 		put(&earlier.old, recordKey, max(i, earlier.old[recordKey]))
 		delete(earlier.ending, recordKey)

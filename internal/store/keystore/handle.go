@@ -48,6 +48,13 @@ func (s *Store) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time.D
 	s.hidden.(*backend).Settle(t, c, isOwner, window)
 }
 
+// SettleStored tells the store which ids of a claim are stored; see backend.SettleStored.
+//
+//go:noinline
+func (s *Store) SettleStored(t *keys.Table, c *keys.Claim, window time.Duration) {
+	s.hidden.(*backend).SettleStored(t, c, window)
+}
+
 // Free frees the ids that are pending in the slot of a batch; see backend.Free.
 //
 //go:noinline

@@ -66,6 +66,21 @@ func (s *backend) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time
 	s.addUpdate(u)
 }
 
+// SettleStored is Settle for a claim whose slot can't be read. It frees nothing: the ids that t does not know to be stored
+// stay pending.
+func (s *backend) SettleStored(t *keys.Table, c *keys.Claim, window time.Duration) {
+	u := update{claim: pending(c.Slot, c.At), until: time.Now().Add(s.window(window)), exact: hasExact(c.Records())}
+	var text texts
+	t.Settled(c, func(key keys.Key, at keys.Place, isStored bool) {
+		if isStored {
+			u.names = append(u.names, text.name(key))
+			u.values = append(u.values, text.stored(at))
+		}
+	})
+	s.addUpdate(u)
+	s.flushSoon() // another Oncegate would store them once more
+}
+
 // Free frees the ids that are pending in the slot of a batch. The slot must be closed, and empty. Free waits for the store,
 // so that the next claim finds them free. If that fails, it is done later.
 func (s *backend) Free(b *Batch) {

@@ -3,6 +3,7 @@ package proxytest
 import (
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -90,8 +91,9 @@ func Offer(broker *kfake.Cluster, keysAndVersions ...any) {
 	})
 }
 
-// ForbidReading makes the broker refuse every Fetch request.
-func (r *Rig) ForbidReading() {
+// ForbidReading makes the broker refuse every Fetch request, until allow is called.
+func (r *Rig) ForbidReading() (allow func()) {
+	var isAllowed atomic.Bool
 	r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.KeepControl()
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
@@ -99,6 +101,7 @@ func (r *Rig) ForbidReading() {
 		topic.Topic, part.ErrorCode = Topic, 29
 		topic.Partitions = append(topic.Partitions, part)
 		resp.Topics = append(resp.Topics, topic)
-		return resp, nil, true
+		return resp, nil, !isAllowed.Load()
 	})
+	return func() { isAllowed.Store(true) }
 }

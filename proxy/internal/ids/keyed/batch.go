@@ -68,7 +68,8 @@ type Lookup struct {
 	UnusedSlots []keys.Slot
 
 	withoutDigest undigested
-	hasRepeats    bool // a shared store has known some of its ids
+	unresolved    []*keys.Claim // those whose slots have not shown all that they hold; see unresolved.go
+	hasRepeats    bool          // a shared store has known some of its ids
 }
 
 // Decision is what the core has decided on a batch, and the result.

@@ -99,6 +99,8 @@ func (k *Keys) NoteCompactedSlot(kb *Batch, remaining []keys.Record, size int, o
 	k.mu.Unlock()
 	if isAllStored {
 		remaining = c.Records()
+	} else {
+		kb.noteUnresolvedSlot()
 	}
 	if !hasOrder {
 		offset = unknownOffset

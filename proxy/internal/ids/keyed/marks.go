@@ -145,7 +145,7 @@ func (m *memoryStore) saveUnresolved(kb *Batch, ids []replay.ShortID) {
 	m.k.journal.Added(kb.TopicID, all)
 }
 
-// saveUnresolved has nothing to save. A batch frees only its own ids, and the others of their slot stay pending.
+// saveUnresolved has nothing to save. The ids stay pending in the server; see unresolved.go.
 func (s *sharedStore) saveUnresolved(*Batch, []replay.ShortID) {}
 
 // readMarks reads the marks of the record keys that have repeats.

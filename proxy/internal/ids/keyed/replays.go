@@ -161,33 +161,6 @@ func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 	return k.changeIDs(kb, k.dueRepeats(kb))
 }
 
-// NoteUnresolved is called after ids of the verdict's claim were freed, although their records may be stored. These
-// records get a second copy. So the repeats that follow them with the same record key are stored again, too, in this
-// batch and in later ones. raw is the client's batch. NoteUnresolved reports whether any id is free.
-func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
-	rows := kb.decodeRecordKeys(raw)
-	if rows == nil { // then the batch has no ids
-		return false
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	var free []replay.ShortID
-	for _, r := range kb.Verdict.Claim.Records() {
-		if _, stored := kb.Table.Place(r.Key); !stored && !kb.isPending(r) {
-			k.replays.NoteUnresolved(replay.Short(r.Key))
-			free = append(free, replay.Short(r.Key))
-		}
-	}
-	if free == nil {
-		return false
-	}
-	k.store.saveUnresolved(kb, free)
-	k.withOld.Store(kb.TopicID, nil)
-	kb.replay = k.replays.FindAfterUnresolved(kb.replay, k.replayOf(kb, rows))
-	k.changeIDs(kb, kb.replay.Again)
-	return true
-}
-
 // replayOf describes a batch for the core.
 func (k *Keys) replayOf(kb *Batch, rows []keys.Row) replay.Batch {
 	b := replay.Batch{

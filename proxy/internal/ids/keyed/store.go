@@ -47,7 +47,7 @@ type KeyStore interface {
 	CloseSlot(ctx context.Context, kb *Batch) (closed bool, err error)
 	// Release frees the ids that a batch has claimed for its NewSlot, and will not write there.
 	Release(ctx context.Context, kb *Batch)
-	// Abandon frees the ids that the batch should write into a slot that it can't reach. It returns their number.
+	// Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one.
 	Abandon(kb *Batch) int
 	// CountFailedSearch counts a search that has not shown what the slot holds. It reports whether to give up.
 	CountFailedSearch(c *keys.Claim) (giveUp bool)

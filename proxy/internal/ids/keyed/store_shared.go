@@ -61,6 +61,7 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 			unchecked += kb.dropUnstoredIDs(held)
 			s.NoteUnchecked(kb.TopicID)
 		}
+		kb.takeUnresolved(held, now)
 		kb.hasRepeats = slices.ContainsFunc(held, func(h keys.Held) bool { return h.Stored || h.At != 0 && h.Slot != kb.NewSlot })
 		kb.LookedUp = true
 		kb.LookedUpAt = now
@@ -162,6 +163,7 @@ func (s *sharedStore) changeWriters(ctx context.Context, kb *Batch, slot keys.Sl
 
 // Abandon ends the whole claim, since the batch's table knows only the batch's own ids.
 func (s *sharedStore) Abandon(kb *Batch) int {
+	kb.noteUnresolvedSlot()
 	s.k.NoteSlotMarks(kb, nil, unknownOffset)
 	return len(kb.Verdict.Claim.Records())
 }
@@ -188,7 +190,13 @@ func (s *sharedStore) stats() Stats {
 }
 
 func (s *sharedStore) save(kb *Batch, c *keys.Claim, fromResponse bool) {
-	s.server.Settle(kb.Table, c, fromResponse, s.k.WindowOf(kb.Rule))
+	window := s.k.WindowOf(kb.Rule)
+	if !kb.isUnresolved(c.Slot) {
+		s.server.Settle(kb.Table, c, fromResponse, window)
+	}
+	for _, old := range kb.unresolved {
+		s.server.SettleStored(kb.Table, old, window)
+	}
 }
 
 // beforeNewRules notes that the server has forgotten what is older than each window. A longer window does

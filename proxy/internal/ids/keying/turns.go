@@ -6,6 +6,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/resolver"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 )
@@ -155,7 +156,7 @@ func (j *job) isLastTurn() bool {
 
 // carryOut carries out the verdict, and reports whether the job is over.
 func (j *job) carryOut() (isOver bool, err error) {
-	k, kb, v := j.cfg.Keys, j.kb, &j.kb.Verdict
+	kb, v := j.kb, &j.kb.Verdict
 	if !j.isLastTurn() || kb.Missing != keys.LacksNothing || v.Refusal != nil {
 		j.w.TakeTime()
 	}
@@ -185,13 +186,20 @@ func (j *job) carryOut() (isOver bool, err error) {
 		return true, nil
 	case owner != nil:
 		return false, j.awaitOwner(owner)
-	case wouldOvertakeRecordWithoutID(v, kb.Records): // a duplicate is better than a wrong last value
-		j.cfg.Stats.KeysUnchecked.Add(uint64(j.store.Abandon(kb)))
-		k.NoteUnresolved(kb, kb.Raw)
-		kb.LookedUp = kb.CanSkipLookup()
-		return false, nil
+	case wouldOvertakeRecordWithoutID(v, kb.Records) && !j.fallback.MustFence(kb):
+		return false, j.avoidSlot()
 	}
 	return j.writeVerdict()
+}
+
+// avoidSlot treats the verdict's slot like one that can't be read, since its records must not be written yet. A duplicate is
+// better than a wrong last value.
+func (j *job) avoidSlot() error {
+	j.cfg.Keys.NoteSlotTaken(j.kb)
+	j.fallback.NeedsLookup = false
+	err := j.fallback.Run(j.ctx, &j.login, j.kb, resolver.Unreadable)
+	j.store.EndTurn(j.kb, j.fallback.NeedsLookup)
+	return err
 }
 
 // writeVerdict fills the slot of the verdict, and reports whether the job is over.

@@ -44,10 +44,9 @@ type Fallback struct {
 	// NeedsLookup is set after a turn if the batch's ids have to be looked up again.
 	NeedsLookup bool
 
-	pauses    backoff.Pauses
-	began     time.Time // when the batch first waited
-	abandoned []keys.Slot
-	toFence   keys.Slot
+	pauses  backoff.Pauses
+	began   time.Time // when the batch first waited
+	toFence keys.Slot
 }
 
 // claimTimeout is how long Oncegate waits for the response to the batch that has made a claim. It counts from the
@@ -123,13 +122,9 @@ func (l *Login) close(ctx context.Context, kb *keyed.Batch) (closed bool, err er
 // Abandon lets the records of a batch's verdict be stored again, and gives a notice that says why.
 func (f *Fallback) Abandon(l *Login, kb *keyed.Batch, why resolver.Why) {
 	kb.SlotUnreadable = true
-	slot := kb.Verdict.Claim.Slot
-	// A shared store returns the slot again if the next claim overtakes the update that frees its ids.
-	isCounted := l.store.IsShared() && slices.Contains(f.abandoned, slot)
 	n := l.store.Abandon(kb)
 	l.keys.NoteUnresolved(kb, kb.Raw)
-	if n > 0 && !isCounted {
-		f.abandoned = append(f.abandoned, slot)
+	if n > 0 {
 		l.client.Common.Stats.KeysUnchecked.Add(uint64(n))
 		notice := slotUnknown
 		switch {

@@ -1,0 +1,19 @@
+package keys
+
+import "testing"
+
+// Three ids are stored, and one is pending in another slot. The caller has the second and third record stored again.
+func TestSharedTableForgetsNoID(t *testing.T) {
+	batch := []Record{{Key: Key{1, 1}, Mark: 1}, {Key: Key{2, 2}, Mark: 2}, {Key: Key{3, 3}, Mark: 3}, {Key: Key{4, 4}, Mark: 4}}
+	held := []Held{{Stored: true}, {Stored: true}, {Stored: true}, {Slot: Slot{ProducerID: 1}}}
+	newSlot := Slot{ProducerID: 2}
+	table, _ := Shared(batch, held, newSlot)
+	batch[1].Key, batch[2].Key = Key{}, Key{}
+	v := table.Submit(batch, newSlot)
+	table.Acknowledged(&v, batch, 10)
+	for i, r := range batch[:3] {
+		if _, isStored := table.Place(r.Key); !isStored {
+			t.Errorf("record %d does not count as stored", i)
+		}
+	}
+}
