@@ -134,6 +134,9 @@ func (t *Table) Claims() (all []*Claim) {
 	return all
 }
 
+// PendingIn returns the claim in which an id is pending, or nil.
+func (t *Table) PendingIn(key Key) *Claim { return t.pending.get(key) }
+
 // Sweep forgets the pending ids that no client has sent since a time. No copy of their records may be in
 // flight any more. If such a record is stored, it was stored before that time.
 func (t *Table) Sweep(before int64) { t.SweepClaims(func(c *Claim) bool { return c.Used < before }) }
@@ -350,8 +353,15 @@ func (t *Table) Refused(c *Claim) {
 	if c.writers == 0 && !c.over {
 		c.end(0)
 		for _, r := range c.records {
-			t.pending.remove(r.Key)
+			t.free(c, r.Key)
 		}
+	}
+}
+
+// free frees an id of a claim, unless it has moved to another one.
+func (t *Table) free(c *Claim, key Key) {
+	if t.pending.get(key) == c {
+		t.pending.remove(key)
 	}
 }
 
@@ -435,7 +445,7 @@ func (t *Table) found(c *Claim, marks []uint64, logged []Record, offset int64) {
 			}
 			t.store(c, &r, offsetAt(offset, ranks[0]))
 		} else {
-			t.pending.remove(r.Key)
+			t.free(c, r.Key)
 		}
 	}
 }

@@ -57,3 +57,15 @@ func TestClaimIsListedWithoutItsFirstID(t *testing.T) {
 		t.Errorf("the claims are %v, want the one in which the second id is pending", all)
 	}
 }
+
+// An id has moved from one claim to another. The first slot then turns out to be empty.
+func TestOldClaimFreesNoIDOfAnother(t *testing.T) {
+	batch := []Record{{Key: Key{1, 1}, Mark: 1}}
+	table := NewTable(NewWindow(1, 0))
+	old := table.Submit(batch, Slot{ProducerID: 1}).Claim
+	current := table.Restore(Slot{ProducerID: 2}, 1, batch)
+	table.Found(old, nil, -1)
+	if table.PendingIn(batch[0].Key) != current {
+		t.Error("the id is no longer pending in its second slot")
+	}
+}

@@ -144,10 +144,22 @@ func (m *Memory) EarlyOpenings(b Batch) []Change {
 }
 
 // Openings returns the changes that must be made when the batch is written, except the early ones.
-func (f *Findings) Openings() []Change {
+func (f *Findings) Openings() []Change { return f.openings(f.batch.Token == 0) }
+
+// Reopenings returns the changes for a batch that has failed after a write. No closing will say where its old records lie, and
+// other batches may have closed its marks meanwhile.
+func (f *Findings) Reopenings() []Change { return f.openings(true) }
+
+// LateClosing returns the change for an old record of a failed batch that has landed at an offset after all.
+func (m *Memory) LateClosing(recordKey uint64, offset int64) Change {
+	m.count++
+	return Change{RecordKey: recordKey, Token: m.count, Closes: true, End: offset + 1}
+}
+
+func (f *Findings) openings(withTombstones bool) []Change {
 	all := f.openRewrites()
 	for recordKey, i := range f.old {
-		if f.batch.Token == 0 || !f.batch.Records[i].Deletes {
+		if withTombstones || !f.batch.Records[i].Deletes {
 			all = append(all, Change{RecordKey: recordKey, Token: f.token, By: f.stampOf(i)})
 		}
 	}
@@ -173,7 +185,7 @@ func (f *Findings) closings(w Written) []Change {
 		}
 	}
 	for recordKey, i := range f.ending {
-		// If the mark is open, its batch has probably failed. Otherwise that batch's own closing follows.
+		// If the mark is open, its batch may have failed. Otherwise that batch's own closing or reopening follows.
 		if _, isOld := f.old[recordKey]; !isOld && w.OffsetOf(i) != NoOffset {
 			all = append(all, Change{RecordKey: recordKey, Token: f.batch.Records[i].Mark.Open, Closes: true, Newer: w.OffsetOf(i) + 1})
 		}

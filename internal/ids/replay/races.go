@@ -6,15 +6,16 @@ import "slices"
 //
 //   - The other producer stores a value that was new, ahead of the old record that precedes it in this batch. That value is
 //     now a repeat, and must be stored again.
-//   - A repeat's first copy is still on its way. If the repeat were stored again at once, that copy could land after newer
-//     values. So the caller first settles its slot; see Defer.
+//   - A repeat is still pending. If it were stored again at once, its first copy could land after newer values. Or that copy
+//     never lands, and the id looks new the next time. So the caller first settles its slot; see Defer.
+//   - The other producer fills the slot of a pending tombstone with only the values after it.
 //
 // Hence the caller asks FindRaced before each write of a batch, and after each that was not its last.
 
 // unknownEnd stands for the end of a record that may lie anywhere, or is not written yet.
 const unknownEnd = 1<<63 - 1
 
-// write is a record that the batch has to write: an old one, or one after an old one of its record key.
+// write is a record that the batch may have to write: an old one, or one after an old one of its record key.
 type write struct {
 	index  int
 	before int   // the previous write of that record key, or −1
@@ -22,7 +23,7 @@ type write struct {
 	cause  Cause
 }
 
-// noteWrite is called for each record that the batch has to write.
+// noteWrite is called for each record that the batch may have to write.
 func (f *Findings) noteWrite(i int, isOld bool) {
 	recordKey := f.batch.Records[i].RecordKey
 	before, follows := f.lastWrite[recordKey]
@@ -42,7 +43,11 @@ func (f *Findings) noteWrite(i int, isOld bool) {
 // addWrites adds the writes of later findings on the same batch.
 func (f *Findings) addWrites(later *Findings) {
 	for _, one := range later.writes {
-		f.batch.Records[one.index].RecordKey = later.batch.Records[one.index].RecordKey // f may have ignored it
+		r, now := &f.batch.Records[one.index], &later.batch.Records[one.index]
+		r.RecordKey = now.RecordKey // f may have ignored it
+		if now.State != New {
+			r.State = now.State
+		}
 	}
 	all := append(f.writes, later.writes...)
 	slices.SortStableFunc(all, func(a, b write) int { return a.index - b.index })
@@ -53,15 +58,15 @@ func (f *Findings) addWrites(later *Findings) {
 	}
 }
 
-// WritesOld reports whether the batch has to write an old record. Otherwise FindRaced finds nothing.
+// WritesOld reports whether the batch may have to write an old record. Otherwise FindRaced finds nothing.
 func (f *Findings) WritesOld() bool { return len(f.writes) > 0 }
 
-// Defer returns Again without the repeats whose first copies may be on their way. FindRaced returns those if they land too early.
-func (f *Findings) Defer(isOnItsWay func(i int) bool) (kept []Again) {
+// Defer returns Again without the repeats that are pending. FindRaced returns those if they land too early.
+func (f *Findings) Defer() (kept []Again) {
 	next := 0
 	for _, again := range f.Again {
 		r := &f.batch.Records[again.Index]
-		if r.Deletes || !isOnItsWay(again.Index) {
+		if r.Deletes || r.State != Pending {
 			kept = append(kept, again)
 			continue
 		}
@@ -107,8 +112,11 @@ func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all [
 		}
 		floor := max(one.floor, ends[n])
 		state, offset := stateOf(one.index)
-		if state == Stored { // an id that is free again may still turn out to be stored
+		switch state {
+		case Stored:
 			one.floor = 0
+		case New: // it keeps its floor, since another batch may have stored it
+			f.batch.Records[one.index].Slot = 0 // it lands after what is still pending there
 		}
 		isRaced := state == Stored && floor > 0 && offset < floor && !inBatch.isDeletedLater(one.index)
 		if isRaced {

@@ -56,7 +56,7 @@ func TestRepeatWaitsForItsFirstCopy(t *testing.T) {
 	for _, mark := range []Mark{{End: 5, By: none}, {Open: 1, By: none}} {
 		for offset, want := range map[int64][]int{3: {0}, NoOffset: {0}, 5: nil, isFree: nil} {
 			f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Mark: mark}}})
-			if due := f.Defer(func(int) bool { return true }); due != nil || racedAt(f, isPending) != nil {
+			if due := f.Defer(); due != nil || racedAt(f, isPending) != nil {
 				t.Fatal("it is stored again while its first copy can still land")
 			}
 			if f.NeedsLogEnd() {
@@ -73,7 +73,7 @@ func TestRepeatWaitsForItsFirstCopy(t *testing.T) {
 func TestFreedRepeatIsStoredTooEarly(t *testing.T) {
 	none := Stamp{ProducerID: -1}
 	f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Mark: Mark{End: 5, By: none}}}})
-	f.Defer(func(int) bool { return true })
+	f.Defer()
 	if racedAt(f, isFree) != nil || racedAt(f, 3) == nil {
 		t.Error("it must be stored again once it is known to lie before the tombstone")
 	}

@@ -167,7 +167,7 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 		isKnown, isUnchecked := inBatch.isKnown(i), r.ID == ID{} && b.Sender != 0
 		isOld := isAgain || r.Deletes || isUnchecked || !isKnown && isUnresolved
 		f.noteRecord(i, isOld, isKnown)
-		if isAgain || !isKnown {
+		if isAgain || !isKnown || r.State == Pending {
 			f.noteWrite(i, isOld)
 		}
 	}

@@ -22,7 +22,8 @@ type owner struct{ *Pipeline }
 func (s owner) Stamped(part *writer.Part)   { s.stamping.Stamped(part) }
 func (s owner) Unstamped(part *writer.Part) { s.stamping.Unstamped(part) }
 
-func (s owner) Filter(jobs []*writer.Job) { s.keying.Filter(jobs) }
+func (s owner) Completed(part *writer.Part) { s.keying.NoteCompleted(part) }
+func (s owner) Filter(jobs []*writer.Job)   { s.keying.Filter(jobs) }
 
 func (s owner) Done(part *writer.Part) {
 	p := part.Request

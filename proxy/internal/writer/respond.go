@@ -309,6 +309,9 @@ func (s *Set) deliverDone() {
 	s.running.Add(1)
 	s.conn.Unlock()
 	for _, p := range done {
+		if p.Done != nil && p.Outcome == core.Stored && s.owner != nil {
+			s.owner.Completed(p)
+		}
 		if p.Done != nil {
 			p.Done(p)
 		} else {

@@ -83,6 +83,8 @@ type Owner interface {
 	Unstamped(*Part)
 	// Done is called once for each part, in order, and for one part at a time. The lock is not held.
 	Done(*Part)
+	// Completed is called for a stored part that is not fresh, before its own Done. The lock is not held.
+	Completed(*Part)
 	// Filter decides on the parts of some jobs that have the same leader, and ends the jobs. It has a goroutine of its own.
 	Filter([]*Job)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
@@ -21,6 +22,8 @@ type raceCase struct {
 	idempotent bool
 	compacted  bool // so the precaution holds
 	tombstones bool // a third of the records are tombstones without an id
+	lacksRead  bool // so a slot that another producer has filled stays unresolved
+	doubts     bool // a tenth of the writes get an error that leaves their slots in doubt
 	producers  int
 }
 
@@ -31,14 +34,16 @@ func TestRacingProducersKeepLastValues_Slow(t *testing.T) {
 		c := raceCase{place: place, idempotent: true, tombstones: true, producers: 2}
 		t.Run(place, c.run)
 	}
+	t.Run("without READ", raceCase{place: "shared", tombstones: true, lacksRead: true, producers: 3}.run)
+	t.Run("with errors", raceCase{place: "memory", tombstones: true, doubts: true, producers: 2}.run)
 }
 
 func TestEveryRaceKeepsLastValues_Long(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	for _, place := range []string{"memory", "journal", "shared"} {
-		for bits := range 1 << 4 {
+		for bits := range 1 << 6 {
 			has := func(bit int) bool { return bits>>bit&1 == 1 }
-			c := raceCase{place: place, idempotent: has(0), compacted: has(1), tombstones: has(2), producers: 2 + bits>>3}
+			c := raceCase{place: place, idempotent: has(0), compacted: has(1), tombstones: has(2), lacksRead: has(3), doubts: has(4), producers: 2 + bits>>5}
 			t.Run(fmt.Sprintf("%+v", c), c.run)
 		}
 	}
@@ -51,12 +56,19 @@ func (c raceCase) run(t *testing.T) {
 	if c.compacted {
 		compactTopic(t, r)
 	}
+	allowReading := func() {}
+	if c.lacksRead {
+		allowReading = r.ForbidReading()
+	}
+	if c.doubts {
+		failSomeWrites(r)
+	}
 	direct, racers := r.Direct(t), make([]racer, c.producers)
 	for n := range racers {
 		if n > 0 && c.place == "shared" {
 			r = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader, store)
 		}
-		racers[n] = racer{client: r.DialAs(t, r.BrokerAddr, fmt.Sprint("job", n)), producerID: -1}
+		racers[n] = racer{client: r.DialAs(t, r.BrokerAddr, fmt.Sprint("job", n)), producerID: -1, retries: c.doubts}
 		if c.idempotent {
 			racers[n].producerID = direct.ProducerID()
 		}
@@ -72,6 +84,7 @@ func (c raceCase) run(t *testing.T) {
 		running.Wait()
 	}
 
+	allowReading()
 	logs := make(map[string][]string)
 	for _, record := range direct.Records() {
 		logs[string(record.Key)] = append(logs[string(record.Key)], string(record.Value))
@@ -100,6 +113,7 @@ type racer struct {
 	client     *Client
 	producerID int64
 	sequence   int32
+	retries    bool
 }
 
 // send sends records in batches of random sizes.
@@ -110,9 +124,20 @@ func (r *racer) send(t *testing.T, words []string) {
 		if r.producerID >= 0 {
 			wire.StampBatch(req.Topics[0].Partitions[0].Records, r.producerID, 0, r.sequence)
 		}
-		Expect(t, "a racer's error", r.client.Produce(req)[0].Code, 0)
+		code := r.client.Produce(req)[0].Code
+		for left := 100; r.retries && code == InDoubt && left > 0; left-- {
+			code = r.client.Produce(req)[0].Code
+		}
+		Expect(t, "a racer's error", code, 0)
 		words, r.sequence = words[n:], r.sequence+int32(n)
 	}
+}
+
+func failSomeWrites(r *Rig) {
+	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
+		return Refusal(req, InDoubt), nil, rand.IntN(10) == 0
+	})
 }
 
 func compactTopic(t *testing.T, r *Rig) {

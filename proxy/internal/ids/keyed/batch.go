@@ -85,6 +85,7 @@ type Decision struct {
 	Raced []replay.Cause
 
 	replay       *replay.Findings       // nil if the batch has no RecordKeys
+	hasSent      bool                   // see NoteSending
 	end          int64                  // see replay.Written
 	offsets      []int64                // see NoteWritten
 	checkedSince int64                  // see KeyStore

@@ -11,6 +11,7 @@ import (
 
 // NoteSending is called before the records of a batch's verdict are written.
 func (k *Keys) NoteSending(kb *Batch) {
+	kb.hasSent = true
 	if !k.store.IsShared() || !k.store.OwnsSlot(kb) { // a claim in memory has all its ids
 		return
 	}

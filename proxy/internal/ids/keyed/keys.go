@@ -64,8 +64,7 @@ type Keys struct {
 
 	compacted   map[[16]byte]bool // by topic id
 	logEnds     logEnds
-	paused      map[Partition]time.Time         // see Pause
-	givenUp     recent.Map[keys.Slot, struct{}] // see noteGivenUp
+	paused      map[Partition]time.Time // see Pause
 	firstWrites firstwrite.Table
 	shutdownAt  time.Time // see IsShutdownLate
 }
@@ -84,7 +83,7 @@ func New(cfg Config) (*Keys, error) {
 		compacted: make(map[[16]byte]bool),
 		logEnds:   logEnds{current: make(map[topics.Partition]int64)},
 	}
-	k.marks.Min, k.givenUp.Min = minRecordKeys, minGivenUp
+	k.marks.Min = minRecordKeys
 	k.rules.Store(newRules(cfg.Rules, cfg.Window))
 	if cfg.Store != nil {
 		k.store = &sharedStore{k: k, server: cfg.Store}

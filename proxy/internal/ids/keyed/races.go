@@ -5,39 +5,10 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/ids/replay"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 )
 
 // Another producer may write a batch's ids while the batch takes its turns. replay/races.go says what follows from that.
-
-// minGivenUp is how many slots Keys.givenUp remembers at least. A forgotten one only costs a turn, or a duplicate.
-const minGivenUp = 2000
-
-// noteGivenUp records that the batch no longer writes into the slot that it has claimed. The lock is held.
-func (k *Keys) noteGivenUp(kb *Batch) {
-	k.givenUp.Put(kb.NewSlot, struct{}{})
-	if kb.NewClaim != nil {
-		k.givenUp.Put(kb.NewClaim.Slot, struct{}{})
-	}
-}
-
-// dueRepeats returns the repeats that are stored again at once, since no other batch is writing them. The lock is held.
-func (k *Keys) dueRepeats(kb *Batch) []replay.Again {
-	var claims map[keys.Key]*keys.Claim // made only if an id is pending
-	return kb.replay.Defer(func(i int) bool {
-		if !kb.isPending(kb.Records[i]) {
-			return false
-		}
-		if claims == nil {
-			claims = pendingClaims(kb.Table)
-		}
-		c := claims[kb.Records[i].Key]
-		if c == nil || kb.isOwn(c.Slot) {
-			return false
-		}
-		isRestored := !k.store.IsShared() && c.At < k.startedAt
-		return !isRestored && !k.givenUp.Has(c.Slot)
-	})
-}
 
 // isOwn reports whether the batch has claimed a slot, and not written into it yet.
 func (kb *Batch) isOwn(slot keys.Slot) bool {
@@ -74,4 +45,27 @@ func (k *Keys) repeatRaced(kb *Batch) {
 	if raced != nil {
 		kb.Raced = append(kb.Raced, k.changeIDs(kb, raced)...)
 	}
+}
+
+// NoteStoredLate records that a batch without ids lies at an offset, after its client has got an error. Another producer's values
+// may have ended its marks meanwhile. kb has only its Origin and Identity.
+func (k *Keys) NoteStoredLate(kb *Batch, raw []byte, offset int64) {
+	if _, hadOld := k.withOld.Load(kb.TopicID); !hadOld {
+		return
+	}
+	decoded, err := records.Open(raw)
+	if err != nil {
+		return
+	}
+	rows := kb.recordKeysOf(decoded, decoded.Len())
+	decoded.Release()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var all []replay.Change
+	for i, row := range rows {
+		if k.marks.Has(kb.markName(row.Key)) {
+			all = append(all, k.replays.LateClosing(row.Key, offset+int64(i)))
+		}
+	}
+	k.changeMarks(kb, all)
 }

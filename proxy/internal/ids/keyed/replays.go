@@ -158,7 +158,7 @@ func (kb *Batch) MarkReplays(k *Keys) []replay.Cause {
 	defer k.mu.Unlock()
 	kb.replay = k.replays.FindRepeats(k.replayOf(kb, kb.RecordKeys))
 	kb.RecordKeys = nil // later turns would find the batch's own records stored
-	return k.changeIDs(kb, k.dueRepeats(kb))
+	return k.changeIDs(kb, kb.replay.Defer())
 }
 
 // replayOf describes a batch for the core.
@@ -276,24 +276,16 @@ func (k *Keys) countRetried(kb *Batch) (n int32) {
 
 // setStates tells the core for each record whether its id is stored or pending, and from which offset on.
 func (kb *Batch) setStates(all []replay.Record) {
-	var claims map[keys.Key]*keys.Claim // made only if an id is pending
 	for i := range all {
 		r := &all[i]
 		if r.RecordKey == 0 || r.ID == (replay.ID{}) {
 			continue
 		}
 		at, stored := kb.Table.Place(r.ID)
-		switch {
+		switch c := kb.Table.PendingIn(r.ID); {
 		case stored:
 			r.State, r.From = replay.Stored, at.Offset
-		case kb.isPending(kb.Records[i]):
-			if claims == nil {
-				claims = pendingClaims(kb.Table)
-			}
-			c := claims[r.ID]
-			if c == nil || kb.isOwn(c.Slot) {
-				continue
-			}
+		case c != nil && !kb.isOwn(c.Slot):
 			r.State, r.From, r.Slot = replay.Pending, c.Slot.From, digest(c.Slot)
 			at.Partition = c.Slot.Partition
 		default:
@@ -308,17 +300,6 @@ func (kb *Batch) setStates(all []replay.Record) {
 // isPending reports whether a record has an id that is pending, and not stored.
 func (kb *Batch) isPending(r keys.Record) bool {
 	return r.Key != keys.Key{} && kb.Table.Continues([]keys.Record{r})
-}
-
-// pendingClaims returns the claim of each id that is pending in a table.
-func pendingClaims(t *keys.Table) map[keys.Key]*keys.Claim {
-	claims := make(map[keys.Key]*keys.Claim, t.Pending())
-	for _, c := range t.Claims() {
-		for _, r := range c.Records() {
-			claims[r.Key] = c
-		}
-	}
-	return claims
 }
 
 // noteEnd records that the slot of the batch's verdict holds n records from an offset on, which may be unknown.
@@ -383,12 +364,18 @@ func (k *Keys) NoteStoredWithoutSlot(kb *Batch, offset int64) {
 	k.storeReplay(kb)
 }
 
-// failReplay tells the core that a batch's client gets no success.
+// failReplay tells the core that a batch's client gets no success. It may wait for the store.
 func (k *Keys) failReplay(kb *Batch) {
+	if kb.replay == nil {
+		return
+	}
 	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.noteGivenUp(kb)
-	if kb.replay != nil {
-		k.replays.Failed(kb.replay)
+	k.replays.Failed(kb.replay)
+	if kb.hasSent {
+		k.changeMarks(kb, kb.replay.Reopenings())
+	}
+	k.mu.Unlock()
+	if kb.hasSent {
+		kb.AwaitOpenings()
 	}
 }

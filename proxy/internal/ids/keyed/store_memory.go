@@ -103,8 +103,10 @@ func (m *memoryStore) Abandon(kb *Batch) int {
 		return 0
 	}
 	abandoned := make([]keys.Record, 0, len(kb.Verdict.Write))
-	for _, i := range kb.Verdict.Write {
-		abandoned = append(abandoned, kb.Records[i])
+	for _, r := range kb.Written() {
+		if r.Key == (keys.Key{}) || kb.Table.PendingIn(r.Key) == c { // another batch may have abandoned an id, and claimed it again
+			abandoned = append(abandoned, r)
+		}
 	}
 	own := kb.Table.Restore(c.Slot, c.At, abandoned) // the ids move to a claim of their own, which ends at once
 	kb.Table.Found(own, nil, unknownOffset)

@@ -36,7 +36,7 @@ func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
 	k.store.saveUnresolved(kb, free)
 	k.withOld.Store(kb.TopicID, nil)
 	kb.replay = k.replays.FindAfterUnresolved(kb.replay, k.replayOf(kb, rows))
-	k.changeIDs(kb, k.dueRepeats(kb))
+	k.changeIDs(kb, kb.replay.Defer())
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/replay"
 	"github.com/oncegate/oncegate/internal/recent"
@@ -58,6 +59,18 @@ func (s *Step) prepareReplays(jobs ...*job) error {
 func (s *Step) NoteWritten(part *writer.Part) {
 	if part.Origin != core.Filtered {
 		s.cfg.Keys.NoteStoredWithoutSlot(idsOf(part), part.WrittenAt)
+	}
+}
+
+// NoteCompleted is called when a part that was in doubt is stored without the filter, under its old stamp.
+func (s *Step) NoteCompleted(part *writer.Part) {
+	k, to := s.cfg.Keys, &part.To
+	if k == nil || part.WrittenAt < 0 {
+		return
+	}
+	if rule := k.Rules().Of(to.Name); rule.Enforced() {
+		from := keys.Producer{ID: -1, Topic: to.Topic, Partition: to.Index}
+		k.NoteStoredLate(s.newBatch(keyed.Origin{Topic: to.Name, TopicID: to.TopicID, Rule: rule, Producer: from}), part.Batch, part.WrittenAt)
 	}
 }
 
