@@ -19,7 +19,7 @@ const unknownEnd = 1<<63 - 1
 type write struct {
 	index  int
 	before int   // the previous write of that record key, or −1
-	floor  int64 // a deferred repeat needs a copy from this offset on; 0 for other records
+	floor  int64 // it needs a copy from this offset on; 0 if any will do
 	cause  Cause
 }
 
@@ -96,6 +96,16 @@ func (f *Findings) NoteLogEnd(end int64) {
 	for n := range f.writes {
 		if one := &f.writes[n]; one.floor == unknownEnd {
 			one.floor = end
+		}
+	}
+}
+
+// NoteUnreadSlot records that some records, in ascending order, may lie in a slot at an offset. An earlier copy must not
+// count as their newest.
+func (f *Findings) NoteUnreadSlot(indexes []int, offset int64) {
+	for n := range f.writes {
+		if _, isThere := slices.BinarySearch(indexes, f.writes[n].index); isThere {
+			f.writes[n].floor = max(f.writes[n].floor, offset)
 		}
 	}
 }

@@ -92,3 +92,16 @@ func TestValueAfterAnUnresolvedOneIsStoredMeanwhile(t *testing.T) {
 		t.Errorf("the records %v are stored again, want the second", got)
 	}
 }
+
+// An unresolved record was written into a slot at offset 8, which can't be read. Then its id turns out to be stored.
+func TestCopyInAnUnreadSlot(t *testing.T) {
+	for offset, want := range map[int64][]int{7: {0}, 8: nil} {
+		m := NewMemory(10, 100)
+		m.NoteUnresolved(Short(ID{1}))
+		f := m.FindRepeats(Batch{By: Stamp{ProducerID: -1}, Records: []Record{{RecordKey: 1, ID: ID{1}}}})
+		f.NoteUnreadSlot([]int{0}, 8)
+		if got := racedAt(f, offset); !slices.Equal(got, want) {
+			t.Errorf("with a known copy at %d, the records %v are stored again, want %v", offset, got, want)
+		}
+	}
+}

@@ -40,6 +40,13 @@ func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
 	return true
 }
 
+// NoteUnreadSlot follows NoteUnresolved if a broker has acknowledged the verdict's write at an offset.
+func (kb *Batch) NoteUnreadSlot(offset int64) {
+	if kb.replay != nil && kb.Verdict.Claim.Slot.Partition == kb.Producer.Partition {
+		kb.replay.NoteUnreadSlot(kb.Verdict.Write, offset)
+	}
+}
+
 // noteUnresolvedSlot is called before the verdict's claim ends, if it is not known what its slot holds.
 func (kb *Batch) noteUnresolvedSlot() { kb.unresolved = append(kb.unresolved, kb.Verdict.Claim) }
 

@@ -92,6 +92,9 @@ func (j *job) learn(res *resolve.Result) error {
 	default: // the slot is full, and the user may not read it
 		k.NoteSlotFull(kb)
 		j.fallback.Abandon(&j.login, kb, res.Why)
+		if res.Answer.Outcome == produceerr.Stored {
+			kb.NoteUnreadSlot(res.Answer.Offset)
+		}
 	}
 	return nil
 }
