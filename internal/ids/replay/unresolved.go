@@ -1,7 +1,7 @@
 package replay
 
 // A record is unresolved if the log can't show whether its first attempt is stored: the user may not read, or compaction
-// may have removed it. Its id is freed, so it looks new. But it is old.
+// may have removed it. The batch frees its id, so it looks new. But it is old.
 
 // ShortID is half as long as an ID, so that a store can keep it among its ids. A collision only causes a duplicate.
 type ShortID uint64
