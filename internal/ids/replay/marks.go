@@ -101,7 +101,8 @@ func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool)
 		return AfterOldValue, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End && (r.ID != m.Last || r.State == Pending))
 	case old.IsRetriedTombstone():
 		isAfter := r.Slot != 0 && r.Slot == old.Slot || old.State == Stored && old.From != NoOffset && r.From > old.From
-		return AfterTombstone, r.State != New && !isRetry && !isAfter
+		mayHaveCopy := old.Rewrites != nil && old.Rewrites.Open != 0 // an attempt that has failed may have stored it again
+		return AfterTombstone, r.State != New && !isRetry && (!isAfter || mayHaveCopy)
 	}
 	cause := AfterOldValue
 	if old.Deletes {

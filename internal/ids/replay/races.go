@@ -40,16 +40,9 @@ func (f *Findings) noteWrite(i int, isOld bool) {
 	f.writes = append(f.writes, one)
 }
 
-// addWrites adds the writes of later findings on the same batch.
-func (f *Findings) addWrites(later *Findings) {
-	for _, one := range later.writes {
-		r, now := &f.batch.Records[one.index], &later.batch.Records[one.index]
-		r.RecordKey = now.RecordKey // f may have ignored it
-		if now.State != New {
-			r.State = now.State
-		}
-	}
-	all := append(f.writes, later.writes...)
+// addWrites adds records that were not known to be writes.
+func (f *Findings) addWrites(more []write) {
+	all := append(f.writes, more...)
 	slices.SortStableFunc(all, func(a, b write) int { return a.index - b.index })
 	f.writes, f.lastWrite = nil, nil
 	for n, one := range slices.CompactFunc(all, func(a, b write) bool { return a.index == b.index }) {
@@ -58,7 +51,7 @@ func (f *Findings) addWrites(later *Findings) {
 	}
 }
 
-// WritesOld reports whether the batch may have to write an old record. Otherwise FindRaced finds nothing.
+// WritesOld reports whether the batch may have to write an old record.
 func (f *Findings) WritesOld() bool { return len(f.writes) > 0 }
 
 // Defer returns Again without the repeats that are pending. FindRaced returns those if they land too early.
@@ -113,8 +106,12 @@ func (f *Findings) NoteUnreadSlot(indexes []int, offset int64) {
 // FindRaced returns the records that are stored by now, but too early, and must be stored again. stateOf tells what is known
 // of a record's newest copy; its offset is NoOffset unless it is Stored. The caller must make the Openings again.
 func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all []Again) {
-	ends := make([]int64, len(f.writes)) // each write and those before it lie before this offset
+	if len(f.old) == 0 {
+		return nil
+	}
 	inBatch := lookAhead{records: f.batch.Records}
+	isEarly := f.findEarlyTombstones(stateOf, &inBatch)
+	ends := make([]int64, len(f.writes)) // each write and those before it lie before this offset
 	for n := range f.writes {
 		one := &f.writes[n]
 		if one.before >= 0 {
@@ -128,7 +125,7 @@ func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all [
 		case New: // it keeps its floor, since another batch may have stored it
 			f.batch.Records[one.index].Slot = 0 // it lands after what is still pending there
 		}
-		isRaced := state == Stored && floor > 0 && offset < floor && !inBatch.isDeletedLater(one.index)
+		isRaced := isEarly[one.index] || state == Stored && floor > 0 && offset < floor && !inBatch.isDeletedLater(one.index)
 		if isRaced {
 			all = append(all, Again{Index: one.index, Cause: one.cause})
 			f.noteRaced(one.index)
@@ -138,6 +135,31 @@ func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all [
 		}
 	}
 	return all
+}
+
+// findEarlyTombstones returns the tombstones that are stored, although an earlier record of their record key is not. Equal
+// tombstones go into a slot together, even if the values between them need a later turn. They become writes, and so do the
+// records after them.
+func (f *Findings) findEarlyTombstones(stateOf func(i int) (State, int64), inBatch *lookAhead) map[int]bool {
+	isEarly, hasGap, hasEarly := make(map[int]bool), make(map[uint64]bool), make(map[uint64]bool)
+	var more []write
+	for i := range f.batch.Records {
+		r := &f.batch.Records[i]
+		if r.RecordKey != 0 && (r.Deletes || inBatch.isDeletedLater(i)) {
+			if state, _ := stateOf(i); state != Stored {
+				hasGap[r.RecordKey] = true
+			} else if r.Deletes && hasGap[r.RecordKey] {
+				isEarly[i], hasEarly[r.RecordKey] = true, true
+			}
+		}
+		if hasEarly[r.RecordKey] {
+			more = append(more, write{index: i, cause: AfterTombstone})
+		}
+	}
+	if more != nil {
+		f.addWrites(more)
+	}
+	return isEarly
 }
 
 // noteRaced records that record i is an old one after all.

@@ -105,3 +105,14 @@ func TestCopyInAnUnreadSlot(t *testing.T) {
 		}
 	}
 }
+
+// A retry has two tombstones that are stored, each before a value. The first value is not stored yet.
+func TestTombstoneThatIsStoredTooEarly(t *testing.T) {
+	f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: 1}, Records: []Record{
+		{RecordKey: 1, ID: ID{1}, Deletes: true, State: Stored, From: 3}, {RecordKey: 1, ID: ID{2}},
+		{RecordKey: 1, ID: ID{3}, Deletes: true, State: Stored, From: 4}, {RecordKey: 1, ID: ID{4}, State: Stored, From: 5},
+	}})
+	if got := racedAt(f, 3, isFree, 4, 5); !slices.Equal(got, []int{2, 3}) {
+		t.Errorf("the records %v are stored again, want the second tombstone and its value", got)
+	}
+}

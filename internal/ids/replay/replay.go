@@ -46,7 +46,7 @@ type Record struct {
 	From      int64  // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
 	Slot      uint64 // a digest of the slot in which it is pending; 0 for another State
 	Mark      Mark   // of its record key; if State is New, only what this process has made of it
-	Rewrites  *Mark  // the mark of its RewritesKey; set only if IsRetriedTombstone
+	Rewrites  *Mark  // the mark of its RewritesKey; nil if State is New, or the batch has no producer id
 }
 
 // Batch is a batch that is about to be stored.
@@ -140,7 +140,7 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 	inBatch := lookAhead{records: b.Records}
 	for i := range b.Records {
 		r := &b.Records[i]
-		if r.RecordKey == 0 {
+		if r.RecordKey == 0 || f.isSuperseded(i) {
 			continue
 		}
 		cause, isAgain := f.followsOld(i, &inBatch)

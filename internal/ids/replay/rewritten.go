@@ -16,11 +16,18 @@ func RewritesKey(recordKey uint64, producerID int64) uint64 {
 func (f *Findings) followsRewrite(i int) bool {
 	r, at := &f.batch.Records[i], f.stampOf(i)
 	m := r.Rewrites
-	if m == nil || !m.IsLive() {
+	if m == nil || !r.Deletes || !m.IsLive() {
 		return false
 	}
 	isLast := m.By == at && r.From == m.End-1
 	return m.By.isUpTo(at) && (m.Open != 0 || r.From < m.End && !isLast)
+}
+
+// isSuperseded reports whether record i is a stored retry, and a later batch of its producer has a rewrite for that record key.
+// The retry of that rewrite may be skipped, so this record must not be stored again.
+func (f *Findings) isSuperseded(i int) bool {
+	r, last := &f.batch.Records[i], f.stampOf(len(f.batch.Records)-1)
+	return r.State == Stored && r.Rewrites != nil && r.Rewrites.IsLive() && last.isBefore(r.Rewrites.By)
 }
 
 func (f *Findings) openRewrites() (all []Change) {

@@ -34,3 +34,31 @@ func TestRetryWithoutAnIDFollowsARewrite(t *testing.T) {
 		}
 	}
 }
+
+// A producer retries its sequence 5, after another producer's old record. One of its own records was stored again before.
+func TestRetryBeforeARewrite(t *testing.T) {
+	for rewritten, isAgain := range map[int32]bool{4: true, 6: false} {
+		f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: 1, Sequence: 5}, Records: []Record{{
+			RecordKey: 1, ID: ID{1}, State: Stored,
+			Mark:     Mark{End: 9, By: Stamp{ProducerID: 2}},
+			Rewrites: &Mark{End: 7, By: Stamp{ProducerID: 1, Sequence: rewritten}},
+		}}})
+		if (f.Again != nil) != isAgain {
+			t.Errorf("after a rewrite of sequence %d, these are stored again: %v", rewritten, f.Again)
+		}
+	}
+}
+
+// A tombstone and a value are stored in their order. An attempt to store both again may have failed between the two.
+func TestRetryAfterAFailedRewrite(t *testing.T) {
+	for open, want := range map[uint64]int{0: 0, 1: 1} {
+		rewrites := &Mark{Open: open, By: Stamp{ProducerID: 1, Sequence: 1}}
+		f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: 1}, Records: []Record{
+			{RecordKey: 1, ID: ID{1}, Deletes: true, State: Stored, From: 3, Rewrites: rewrites},
+			{RecordKey: 1, ID: ID{2}, State: Stored, From: 4, Rewrites: rewrites},
+		}})
+		if len(f.Again) != want {
+			t.Errorf("with the mark %+v, these are stored again: %v", rewrites, f.Again)
+		}
+	}
+}

@@ -31,7 +31,14 @@ func (m *Memory) FindAfterUnresolved(earlier *Findings, b Batch) *Findings {
 		return found
 	}
 	earlier.Again = found.Again
-	earlier.addWrites(found)
+	for _, one := range found.writes {
+		r, now := &earlier.batch.Records[one.index], &b.Records[one.index]
+		r.RecordKey = now.RecordKey // earlier may have ignored it
+		if now.State != New {
+			r.State = now.State
+		}
+	}
+	earlier.addWrites(found.writes)
 	for recordKey, i := range found.old {
 		put(&earlier.old, recordKey, max(i, earlier.old[recordKey]))
 		delete(earlier.ending, recordKey)

@@ -8,11 +8,13 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/tier"
 )
 
@@ -52,7 +54,12 @@ func TestEveryRaceKeepsLastValues_Long(t *testing.T) {
 func (c raceCase) run(t *testing.T) {
 	t.Parallel()
 	store := storeThatOutlivesKills(t, c.place)
-	r := NewRig(t, ByHeader, store)
+	broker := NewBroker(t)
+	addrs := broker.ListenAddrs()
+	if c.doubts {
+		addrs = []string{failSomeWrites(t, broker)}
+	}
+	r := NewRigBefore(t, broker, addrs, ByHeader, store)
 	if c.compacted {
 		compactTopic(t, r)
 	}
@@ -60,15 +67,12 @@ func (c raceCase) run(t *testing.T) {
 	if c.lacksRead {
 		allowReading = r.ForbidReading()
 	}
-	if c.doubts {
-		failSomeWrites(r)
-	}
 	direct, racers := r.Direct(t), make([]racer, c.producers)
 	for n := range racers {
 		if n > 0 && c.place == "shared" {
-			r = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader, store)
+			r = NewRigBefore(t, broker, addrs, ByHeader, store)
 		}
-		racers[n] = racer{client: r.DialAs(t, r.BrokerAddr, fmt.Sprint("job", n)), producerID: -1, retries: c.doubts}
+		racers[n] = racer{client: r.DialAs(t, r.Addr().String(), fmt.Sprint("job", n)), producerID: -1, retries: c.doubts}
 		if c.idempotent {
 			racers[n].producerID = direct.ProducerID()
 		}
@@ -116,28 +120,45 @@ type racer struct {
 	retries    bool
 }
 
-// send sends records in batches of random sizes.
+// send sends records in batches of random sizes. An idempotent producer has several in flight.
 func (r *racer) send(t *testing.T, words []string) {
+	var left []*kmsg.ProduceRequest
 	for len(words) > 0 {
 		n := min(len(words), 1+rand.IntN(10))
 		req := rows(strings.Join(words[:n], " "))
 		if r.producerID >= 0 {
 			wire.StampBatch(req.Topics[0].Partitions[0].Records, r.producerID, 0, r.sequence)
 		}
-		code := r.client.Produce(req)[0].Code
-		for left := 100; r.retries && code == InDoubt && left > 0; left-- {
-			code = r.client.Produce(req)[0].Code
+		left, words, r.sequence = append(left, req), words[n:], r.sequence+int32(n)
+	}
+	for attempts := 0; len(left) > 0; attempts++ {
+		inFlight := 1
+		if r.producerID >= 0 {
+			inFlight = min(len(left), 1+rand.IntN(3))
 		}
-		Expect(t, "a racer's error", code, 0)
-		words, r.sequence = words[n:], r.sequence+int32(n)
+		for _, got := range r.client.Burst(left[:inFlight]...) {
+			if r.retries && got[0].Code == InDoubt && attempts < 100 {
+				break
+			}
+			Expect(t, "a racer's error", got[0].Code, 0)
+			left = left[1:]
+		}
 	}
 }
 
-func failSomeWrites(r *Rig) {
-	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.Broker.KeepControl()
-		return Refusal(req, InDoubt), nil, rand.IntN(10) == 0
+// failSomeWrites returns an address of the broker at which a tenth of the writes fail. Half of those are stored.
+func failSomeWrites(t *testing.T, broker *kfake.Cluster) (addr string) {
+	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		return Refusal(req, InDoubt), nil, rand.IntN(20) == 0
 	})
+	return ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+		if answer := x.Forward(); x.Key == kmsg.Produce && answer != nil && rand.IntN(20) == 0 {
+			x.Write(ErrorInstead(tap.Prefixed(answer), InDoubt))
+		} else {
+			x.Answer(answer)
+		}
+	}))
 }
 
 func compactTopic(t *testing.T, r *Rig) {

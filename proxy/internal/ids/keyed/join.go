@@ -78,7 +78,6 @@ func Join(parts []*Batch) *Batch {
 	for _, part := range parts {
 		kb.appendPart(part, count)
 	}
-	kb.withoutDigest.recordKeys = kb.RecordKeys
 	return kb
 }
 

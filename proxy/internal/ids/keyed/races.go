@@ -30,7 +30,7 @@ func (kb *Batch) LearnLogEnd(read func() (int64, error)) {
 
 // repeatRaced changes the ids of the records that another batch has stored too early. The lock is held.
 func (k *Keys) repeatRaced(kb *Batch) {
-	if !kb.writesOld() {
+	if kb.replay == nil {
 		return
 	}
 	raced := kb.replay.FindRaced(func(i int) (replay.State, int64) {

@@ -36,7 +36,7 @@ func (kb *Batch) ReadRecordKeys(k *Keys, got *records.Keyed, decoded *records.Ba
 }
 
 func (kb *Batch) setRecordKeys(rows []keys.Row, lacking []records.Lacking) {
-	kb.RecordKeys, kb.withoutDigest.recordKeys = rows, rows
+	kb.RecordKeys = rows
 	for _, l := range lacking {
 		rows[l.Record].Deletes = l.Tombstone
 		if !l.Tombstone {
@@ -183,7 +183,7 @@ func (k *Keys) replayOf(kb *Batch, rows []keys.Row) replay.Batch {
 		if r.RecordKey != 0 {
 			r.Mark = k.store.markOf(kb, r.RecordKey)
 		}
-		if r.IsRetriedTombstone() {
+		if r.State != replay.New && kb.Producer.ID >= 0 {
 			r.Rewrites = new(k.store.markOf(kb, replay.RewritesKey(r.RecordKey, kb.Producer.ID)))
 		}
 	}

@@ -80,7 +80,6 @@ func (s *sharedStore) EndTurn(kb *Batch, isStale bool) {
 	s.k.mu.Lock()
 	s.k.repeatRaced(kb)
 	s.k.mu.Unlock()
-	kb.repeatEarlyTombstones(s.k)
 	kb.withoutDigest.reset(s.k, kb)
 	kb.LookedUp = !isStale && kb.CanSkipLookup()
 }

@@ -57,30 +57,10 @@ func (kb *Batch) dropID(i int) {
 	}
 }
 
-// repeatEarlyTombstones lets a stored tombstone be written again if an earlier record with its record key is not stored
-// yet. Equal tombstones go into a slot together, even if the values between them need a later turn.
-func (kb *Batch) repeatEarlyTombstones(k *Keys) {
-	stored := k.StoredRecords(kb)
-	if stored == nil {
-		return
-	}
-	writtenLater := make(map[uint64]bool)
-	for i, row := range kb.withoutDigest.recordKeys {
-		switch {
-		case row.Key == 0:
-		case !stored[i]:
-			writtenLater[row.Key] = true
-		case row.Deletes && writtenLater[row.Key]:
-			kb.dropID(i)
-		}
-	}
-}
-
 // undigested lists the records of a batch that have no keys.Key. The core gives them a synthetic one for the
 // turn in which they are written.
 type undigested struct {
-	recordKeys []keys.Row // as in Content
-	indexes    []int
+	indexes []int
 }
 
 // note lists these records, unless that was done before.

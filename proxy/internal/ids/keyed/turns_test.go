@@ -5,7 +5,12 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/replay"
 )
+
+type withoutServer struct{ *sharedStore }
+
+func (withoutServer) saveMarks(*Batch, []replay.Change) {}
 
 // An idempotent producer deletes a row, sets it, and deletes it again. The value's id is pending in another slot than
 // the tombstones, which are equal.
@@ -14,11 +19,14 @@ func TestTombstoneFollowsTheValueThatItHasOvertaken(t *testing.T) {
 	first, second := keys.Slot{ProducerID: 1}, keys.Slot{ProducerID: 2}
 	kb := &Batch{}
 	kb.Records = []keys.Record{{Key: keys.Key{1}, Mark: tombstone}, {Key: keys.Key{2}, Mark: value}, {Key: keys.Key{3}, Mark: tombstone}}
-	kb.withoutDigest.recordKeys = []keys.Row{{Key: row, Deletes: true}, {Key: row}, {Key: row, Deletes: true}}
+	rows := []keys.Row{{Key: row, Deletes: true}, {Key: row}, {Key: row, Deletes: true}}
 	kb.NewSlot = keys.Slot{ProducerID: 3}
 	kb.Table, _ = keys.Shared(kb.Records, []keys.Held{{Slot: first}, {Slot: second}, {Slot: first}}, kb.NewSlot)
+	kb.LookedUp = true
+	kb.replay = replay.NewMemory(10, 0).FindRepeats(replay.Batch{Records: kb.recordsOf(rows)})
 
 	store := &sharedStore{k: &Keys{}}
+	store.k.store = withoutServer{store}
 	var log []uint64
 	for !kb.Verdict.Last {
 		store.BeginTurn(kb)
