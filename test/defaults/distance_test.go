@@ -43,10 +43,12 @@ func TestDistantLeadersFail(t *testing.T) {
 func TestLeadersFailUnderARule(t *testing.T) {
 	onlyInFull(t)
 	const rule = "IDEMPOTENCY_KEYS=*-through content enforce window=1h"
-	t.Run("memory", func(t *testing.T) { failLeaders(t, farthest, rule).requireIDs(t) })
-	t.Run("Redis", func(t *testing.T) {
-		failLeaders(t, far, rule, "IDEMPOTENCY_STORE=redis://"+redis.Start(t).Addr).requireIDs(t)
-	})
+	for _, away := range []time.Duration{near, far, farthest} {
+		t.Run("memory,"+away.String(), func(t *testing.T) { failLeaders(t, away, rule).requireIDs(t) })
+		t.Run("Redis,"+away.String(), func(t *testing.T) {
+			failLeaders(t, away, rule, "IDEMPOTENCY_STORE=redis://"+redis.Start(t).Addr).requireIDs(t)
+		})
+	}
 }
 
 // failLeaders plays each fault of a leader. rule is that of setting.

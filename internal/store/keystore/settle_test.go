@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	testredis "github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // unconnected returns a Store with room for 16 keys in its near cache. It can't send anything.
@@ -160,4 +161,18 @@ func TestWhichNewsComeBehindAClaim(t *testing.T) {
 			t.Errorf("%s: the key stays pending", name)
 		}
 	}
+}
+
+// A slot shows only one of its two records. The other id must not look new to the next batch.
+func TestUnresolvedIDStaysPending(t *testing.T) {
+	t.Parallel()
+	s := open(t, nil, testredis.Start(t).Addr)
+	s.claim(t, 1, "ab")
+	b := s.insist(t, 2, "ab")
+	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
+	old := table.Claims()[0]
+	table.Holds(old, b.Records[:1], 7)
+	s.SettleStored(table, old, 0)
+	wait.Until(t, "the first id is stored", func() bool { return s.insist(t, 3, "a").Held[0].Place.Offset == 7 })
+	expect(t, "the second id", s.claim(t, 3, "b"), "#1")
 }
