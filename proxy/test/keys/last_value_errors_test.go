@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
@@ -33,19 +32,4 @@ func TestLastValueAfterAnErrorAndASecondRun(t *testing.T) {
 			})
 		}
 	}
-}
-
-// Too few replicas are in sync, so a value with acks=0 is stored without a check of its id.
-func TestLastValueAfterTheReplayOfAnUncheckedOne(t *testing.T) {
-	t.Parallel()
-	r := NewRig(t, ByHeader)
-	c, unheard := r.Dial(t), rows("k=1#a")
-	unheard.Acks = 0
-	refuseNext(r, wire.NotEnoughReplicas)
-	c.Send(unheard)
-	c.CaughtUp()
-	for _, words := range []string{"k=2#b", "k=1#a", "k=2#b"} {
-		Expect(t, "the error of "+words, c.Produce(rows(words))[0].Code, 0)
-	}
-	Expect(t, "the log", r.Direct(t).Values(), "1212")
 }

@@ -26,42 +26,18 @@ func (k *Keys) NoteUnresolved(kb *Batch, raw []byte) (isAnyFree bool) {
 	var free []replay.ShortID
 	for _, r := range kb.Verdict.Claim.Records() {
 		if _, stored := kb.Table.Place(r.Key); !stored && !kb.isPending(r) {
+			k.replays.NoteUnresolved(replay.Short(r.Key))
 			free = append(free, replay.Short(r.Key))
 		}
 	}
 	if free == nil {
 		return false
 	}
-	k.addUnresolved(kb, free)
+	k.store.saveUnresolved(kb, free)
+	k.withOld.Store(kb.TopicID, nil)
 	kb.replay = k.replays.FindAfterUnresolved(kb.replay, k.replayOf(kb, rows))
 	k.changeIDs(kb, kb.replay.Defer())
 	return true
-}
-
-// NoteUnclaimed is called before a batch is written without a claim, so its ids stay free. A later copy of such a record is an
-// old one. isSkipped may be empty.
-func (k *Keys) NoteUnclaimed(kb *Batch, isSkipped []bool) {
-	var free []replay.ShortID
-	for i, r := range kb.Records {
-		if r.Key != (keys.Key{}) && (len(isSkipped) == 0 || !isSkipped[i]) {
-			free = append(free, replay.Short(r.Key))
-		}
-	}
-	if free == nil {
-		return
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.addUnresolved(kb, free)
-}
-
-// addUnresolved is called with the lock held.
-func (k *Keys) addUnresolved(kb *Batch, ids []replay.ShortID) {
-	for _, id := range ids {
-		k.replays.NoteUnresolved(id)
-	}
-	k.store.saveUnresolved(kb, ids)
-	k.withOld.Store(kb.TopicID, nil)
 }
 
 // NoteUnreadSlot follows NoteUnresolved if a broker has acknowledged the verdict's write at an offset.

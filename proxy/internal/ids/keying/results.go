@@ -273,7 +273,6 @@ func (j *job) writeUnchecked(isAppended bool) {
 			}
 		}
 		j.report.countUnchecked(j.w.To.Name, int(part.Header().RecordCount))
-		j.cfg.Keys.NoteUnclaimed(idsOf(part), own)
 		rest := idsOf(part).Unchecked(part.Batch, int(part.Header().RecordCount))
 		j.markReplays(rest)
 		part.Request.Stamps[part.Index].Keyed, part.Outcome = rest, core.Unstamped
