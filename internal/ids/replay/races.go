@@ -21,6 +21,8 @@ type write struct {
 	before int   // the previous write of that record key, or −1
 	floor  int64 // it needs a copy from this offset on; 0 if any will do
 	cause  Cause
+	// isPassed says that it was stored before the batch wrote a later record of its record key. Its offset no longer matters.
+	isPassed bool
 }
 
 // noteWrite is called for each record that the batch may have to write.
@@ -47,7 +49,8 @@ func (f *Findings) addWrites(more []write) {
 	f.writes, f.lastWrite = nil, nil
 	for n, one := range slices.CompactFunc(all, func(a, b write) bool { return a.index == b.index }) {
 		f.noteWrite(one.index, true)
-		f.writes[n].floor, f.writes[n].cause = one.floor, one.cause
+		one.before = f.writes[n].before
+		f.writes[n] = one
 	}
 }
 
@@ -112,10 +115,14 @@ func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all [
 	inBatch := lookAhead{records: f.batch.Records}
 	isEarly := f.findEarlyTombstones(stateOf, &inBatch)
 	ends := make([]int64, len(f.writes)) // each write and those before it lie before this offset
+	isStored, isDue := make([]bool, len(f.writes)), make([]bool, len(f.writes))
 	for n := range f.writes {
 		one := &f.writes[n]
 		if one.before >= 0 {
 			ends[n] = ends[one.before]
+		}
+		if one.isPassed = one.isPassed && !isEarly[one.index]; one.isPassed {
+			continue
 		}
 		floor := max(one.floor, ends[n])
 		state, offset := stateOf(one.index)
@@ -133,8 +140,21 @@ func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all [
 		if ends[n] = max(ends[n], offset+1); isRaced || offset == NoOffset {
 			ends[n] = unknownEnd
 		}
+		isStored[n] = state == Stored && !isRaced
+		isDue[n] = isRaced || state == New && f.batch.Records[one.index].Deletes
 	}
+	f.notePassed(isStored, isDue)
 	return all
+}
+
+// notePassed sets isPassed. isDue says which writes are still to come, and only from this batch.
+func (f *Findings) notePassed(isStored, isDue []bool) {
+	for n := len(f.writes) - 1; n >= 0; n-- {
+		if before := f.writes[n].before; isDue[n] && before >= 0 {
+			isDue[before] = true
+			f.writes[before].isPassed = f.writes[before].isPassed || isStored[before]
+		}
+	}
 }
 
 // findEarlyTombstones returns the tombstones that are stored, although an earlier record of their record key is not. Equal

@@ -116,3 +116,11 @@ func TestTombstoneThatIsStoredTooEarly(t *testing.T) {
 		t.Errorf("the records %v are stored again, want the second tombstone and its value", got)
 	}
 }
+
+// A tombstone lies at an unknown offset. The value after it is stored again, but only once.
+func TestUnknownOffsetCausesOneCopy(t *testing.T) {
+	f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: -1}, Records: []Record{{RecordKey: 1, Deletes: true}, {RecordKey: 1, ID: ID{1}}}})
+	if first, second := racedAt(f, NoOffset, 3), racedAt(f, NoOffset, 4); first == nil || second != nil {
+		t.Errorf("the records %v are stored again, and then %v", first, second)
+	}
+}

@@ -186,18 +186,17 @@ func (j *job) carryOut() (isOver bool, err error) {
 		return true, nil
 	case owner != nil:
 		return false, j.awaitOwner(owner)
-	case wouldOvertakeRecordWithoutID(v, kb.Records) && !j.fallback.MustFence(kb):
+	case wouldOvertakeRecordWithoutID(v, kb.Records):
 		return false, j.avoidSlot()
 	}
 	return j.writeVerdict()
 }
 
-// avoidSlot treats the verdict's slot like one that can't be read, since its records must not be written yet. A duplicate is
-// better than a wrong last value.
+// avoidSlot closes the verdict's slot, waits for its writer, or gives it up. Its records must not be written yet, so it gets no
+// fence. A duplicate is better than a wrong last value.
 func (j *job) avoidSlot() error {
-	j.cfg.Keys.NoteSlotTaken(j.kb)
 	j.fallback.NeedsLookup = false
-	err := j.fallback.Run(j.ctx, &j.login, j.kb, resolver.Unreadable)
+	err := j.fallback.Run(j.ctx, &j.login, j.kb, resolver.NotShown)
 	j.store.EndTurn(j.kb, j.fallback.NeedsLookup)
 	return err
 }
