@@ -148,8 +148,12 @@ func (m *Memory) EarlyOpenings(b Batch) []Change {
 func (f *Findings) Openings() []Change { return f.openings(f.batch.Token == 0) }
 
 // Reopenings returns the changes for a batch that has failed after a write. No closing will say where its old records lie, and
-// other batches may have closed its marks meanwhile.
-func (f *Findings) Reopenings() []Change { return f.openings(true) }
+// other batches may have closed its marks meanwhile. Such closings may still come, so these changes have a new token.
+func (m *Memory) Reopenings(f *Findings) []Change {
+	m.count++
+	f.token = m.count
+	return f.openings(true)
+}
 
 // LateClosing returns the change for an old record of a failed batch that has landed at an offset after all.
 func (m *Memory) LateClosing(recordKey uint64, offset int64) Change {

@@ -124,3 +124,16 @@ func TestUnknownOffsetCausesOneCopy(t *testing.T) {
 		t.Errorf("the records %v are stored again, and then %v", first, second)
 	}
 }
+
+// A new value is written beside a tombstone. The tombstone's batch fails first, and may lie after the value.
+func TestFailedBatchKeepsItsMarkOpen(t *testing.T) {
+	m, none := NewMemory(10, 100), Stamp{ProducerID: -1}
+	tombstone := m.FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, Deletes: true}}})
+	mark := Mark{}.With(tombstone.Openings()[0])
+	value := m.FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, Mark: mark}}})
+	mark = mark.With(m.Reopenings(tombstone)[0])
+	mark = mark.With(m.Stored(value, Written{End: 4, OffsetOf: func(int) int64 { return 3 }})[0])
+	if !mark.IsLive() {
+		t.Errorf("the value has ended the mark: %+v", mark)
+	}
+}

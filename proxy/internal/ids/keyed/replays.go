@@ -372,7 +372,7 @@ func (k *Keys) failReplay(kb *Batch) {
 	k.mu.Lock()
 	k.replays.Failed(kb.replay)
 	if kb.hasSent {
-		k.changeMarks(kb, kb.replay.Reopenings())
+		k.changeMarks(kb, k.replays.Reopenings(kb.replay))
 	}
 	k.mu.Unlock()
 	if kb.hasSent {
