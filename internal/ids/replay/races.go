@@ -121,7 +121,10 @@ func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all [
 		if one.before >= 0 {
 			ends[n] = ends[one.before]
 		}
-		if one.isPassed = one.isPassed && !isEarly[one.index]; one.isPassed {
+		if isEarly[one.index] {
+			one.isPassed = false
+		}
+		if one.isPassed {
 			continue
 		}
 		floor := max(one.floor, ends[n])

@@ -5,7 +5,6 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/ids/replay"
-	"github.com/oncegate/oncegate/internal/kafka/records"
 )
 
 // Another producer may write a batch's ids while the batch takes its turns. replay/races.go says what follows from that.
@@ -53,12 +52,7 @@ func (k *Keys) NoteStoredLate(kb *Batch, raw []byte, offset int64) {
 	if _, hadOld := k.withOld.Load(kb.TopicID); !hadOld {
 		return
 	}
-	decoded, err := records.Open(raw)
-	if err != nil {
-		return
-	}
-	rows := kb.recordKeysOf(decoded, decoded.Len())
-	decoded.Release()
+	rows := kb.decodeRecordKeys(raw)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var all []replay.Change

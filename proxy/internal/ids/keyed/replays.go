@@ -96,7 +96,7 @@ func (kb *Batch) decodeRecordKeys(raw []byte) []keys.Row {
 		return nil
 	}
 	defer decoded.Release()
-	return kb.recordKeysOf(decoded, len(kb.Records))
+	return kb.recordKeysOf(decoded, decoded.Len())
 }
 
 // HasDeletedRecordKey reports whether this process has written the last record of one of the batch's record keys, and that
