@@ -16,6 +16,9 @@ const (
 	InKvrocks = 54  // of disk
 )
 
+// NearlyFull is the share of its maxmemory from which a shared store needs more room. The chart's alert has the same.
+const NearlyFull = 0.8
+
 // MaxBytes is the largest IDEMPOTENCY_BYTES.
 const MaxBytes = 64 << 30
 

@@ -11,6 +11,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"strings"
 	"sync"
@@ -83,6 +84,7 @@ type backend struct {
 	mayEvict      sync.Once     // logged: only CONFIG GET shows that a server may evict ids
 	evicting      sync.Once     // logged
 	refusals      sync.Map      // the first error of each kind of command that was refused permanently
+	fill          atomic.Uint64 // the bits of Stats.Fill
 	since         atomic.Int64  // since when the store has lost no ids; 0 if that must be asked
 
 	stop  context.CancelFunc
@@ -245,6 +247,7 @@ type Stats struct {
 	Down   bool          // it can't be used now
 	Lost   uint64        // ids that it had lost, and that were restored
 	Losses uint64        // times that it had lost writes of any kind
+	Fill   float64       // the share of maxmemory that its fullest master uses, from 0 to 1; 0 without maxmemory
 }
 
 // Stats returns the store's state and counters.
@@ -255,6 +258,7 @@ func (s *backend) Stats() Stats {
 		Down:   s.down.Load() != nil,
 		Lost:   s.restored.Load(),
 		Losses: s.losses.Load(),
+		Fill:   math.Float64frombits(s.fill.Load()),
 	}
 	if since := s.since.Load(); since > 0 {
 		stats.Since = since

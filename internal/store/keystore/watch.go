@@ -41,6 +41,8 @@ type shard struct {
 	policyUnsafe bool
 	evicted      int64
 
+	memory Memory // at the last heartbeat
+
 	mu          sync.Mutex
 	incarnation string // the result of incarnationOf when the near cache was last restored to the master
 }
@@ -87,6 +89,7 @@ func (s *backend) watch(ctx context.Context) error {
 		checking.Go(func() { errs[i] = s.check(ctx, sh) })
 	}
 	checking.Wait()
+	s.noteFill()
 	return cmp.Or(errs...)
 }
 
@@ -215,6 +218,10 @@ func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) error {
 	info := pipe.Info(within, "replication")
 	memory := pipe.Info(within, "memory")
 	_, err := pipe.Exec(within)
+	memoryInfo := parseInfo(memory.Val())
+	if memory.Err() == nil { // a full server refuses only the heartbeat
+		sh.memory = memoryOf(memoryInfo)
+	}
 	if isRefusal(err) { // a heartbeat may be missing, and not every service tells about replication
 		err = cmp.Or(
 			ignoreIf(was.Err(), was.Err() == redis.Nil),
@@ -236,7 +243,7 @@ func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) error {
 	if lost {
 		s.noteLoss(sh)
 	}
-	if err := s.watchEviction(within, sh, parseInfo(memory.Val())); err != nil {
+	if err := s.watchEviction(within, sh, memoryInfo); err != nil {
 		return err
 	}
 	return s.restore(ctx, sh, sh.conn, incarnationOf(sh.run, parseInfo(info.Val())))

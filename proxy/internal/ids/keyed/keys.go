@@ -131,6 +131,7 @@ type Stats struct {
 	StoreErrors     uint64        // how often the shared store could not be used
 	StoreDown       bool          // the shared store can't be used now
 	StoreLost       uint64        // ids that the shared store had lost, and got back
+	StoreFill       float64       // the share of maxmemory that the shared store's fullest master uses; 0 without maxmemory
 }
 
 // Stats returns how many ids are known. It returns zeros if k is nil.

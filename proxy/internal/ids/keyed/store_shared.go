@@ -185,7 +185,14 @@ func (s *sharedStore) IsExpired(kb *Batch) bool {
 
 func (s *sharedStore) stats() Stats {
 	server := s.server.Stats()
-	return Stats{Stored: server.Near, Whole: server.Whole, StoreErrors: server.Errors, StoreDown: server.Down, StoreLost: server.Lost}
+	return Stats{
+		Stored:      server.Near,
+		Whole:       server.Whole,
+		StoreErrors: server.Errors,
+		StoreDown:   server.Down,
+		StoreLost:   server.Lost,
+		StoreFill:   server.Fill,
+	}
 }
 
 func (s *sharedStore) save(kb *Batch, c *keys.Claim, fromResponse bool) {

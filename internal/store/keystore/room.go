@@ -1,0 +1,41 @@
+package keystore
+
+import (
+	"math"
+	"strconv"
+)
+
+// A Redis that has reached its maxmemory refuses all claims, so all writes under an enforced rule stop.
+
+// Memory is how much memory a server uses, and may use, in bytes.
+type Memory struct {
+	Used  int64
+	Limit int64 // its maxmemory; 0 if it has none, or does not tell
+}
+
+// memoryOf reads the result of INFO memory.
+func memoryOf(info map[string]string) Memory {
+	number := func(name string) int64 {
+		n, _ := strconv.ParseInt(info[name], 10, 64)
+		return n
+	}
+	// Redis does not count the buffers of its replicas and of its append-only file against maxmemory.
+	return Memory{Used: max(0, number("used_memory")-number("mem_not_counted_for_evict")), Limit: number("maxmemory")}
+}
+
+// fill returns the used share of the limit, from 0 to 1. It is 0 without a limit.
+func (m Memory) fill() float64 {
+	if m.Limit <= 0 {
+		return 0
+	}
+	return min(1, float64(m.Used)/float64(m.Limit))
+}
+
+// noteFill records the fill of the fullest master, since that one stops the writes.
+func (s *backend) noteFill() {
+	fill := 0.0
+	for _, sh := range s.shards {
+		fill = max(fill, sh.memory.fill())
+	}
+	s.fill.Store(math.Float64bits(fill))
+}
