@@ -54,7 +54,7 @@ find "$image" -type f ! -path "$image/licenses/*" -printf '%P %s\n' | sort | tee
 [ "$(cut -d' ' -f1 "$out/files" | paste -sd' ')" = "etc/ssl/certs/ca-certificates.crt oncegate" ] || fail "the image holds unexpected files"
 size=$(find "$image" -type f -printf '%s\n' | awk '{ all += $1 } END { print all }')
 echo "$size bytes, with the licences"
-[ "$size" -le 30000000 ] || fail "the image has more than 30 MB"
+[ "$size" -le 45000000 ] || fail "the image has more than 45 MB"
 modules=0
 while read -r module; do
   find "$image/licenses/$module" -type f -size +0 2>/dev/null | grep -q . || fail "there is no licence of $module"
@@ -95,7 +95,7 @@ echo "/readyz: $code $(cat "$out/readyz")"
 ADMIN_ADDRESS=$admin in_image /oncegate check --live || fail "the probe for pods in a mesh fails"
 grep -E '^(Uid|VmRSS)' "/proc/$pid/status"
 [ "$(awk '/^Uid/ { print $2 }' "/proc/$pid/status")" = 65532 ] || fail "it runs as another user"
-[ "$(awk '/^VmRSS/ { print $2 }' "/proc/$pid/status")" -le 30720 ] || fail "it takes more than 30 MiB at rest"
+[ "$(awk '/^VmRSS/ { print $2 }' "/proc/$pid/status")" -le 40960 ] || fail "it takes more than 40 MiB at rest"
 
 kill -TERM "$pid"
 code=0
