@@ -148,9 +148,9 @@ func namedStreams() []regression {
 	}
 	plain := librdkafka
 	plain.rate = 200
-	rows, someTombstones, someLZ4, unheard, updates, cold, single := plain, plain, plain, plain, plain, java, kafkajs
+	rows, someTombstones, someLZ4, acks0, updates, cold, single := plain, plain, plain, plain, plain, java, kafkajs
 	rows.tombstones, someTombstones.tombstones, someLZ4.compressed = 100, 20, 70
-	unheard.noAcks, unheard.compressed, unheard.rate, unheard.padding = true, 100, 80, 5000
+	acks0.noAcks, acks0.compressed, acks0.rate, acks0.padding = true, 100, 80, 5000
 	updates.keys, cold.cold, single.rate = 5, true, 1000
 	updates.rate = 50
 	large := librdkafka
@@ -186,7 +186,7 @@ func namedStreams() []regression {
 		{"the same with acks=0", drawSteady(267)},
 		{"five in flight and a far store", drawSteady(218)},
 		{"a far store and lz4", with(streamsOver(inStore, 1, farStore), someLZ4, 0)},
-		{"large messages with lz4 and no acks", with(streamsOver(inMemory, 1, setting{kafka: 20 * ms}), unheard, 0)},
+		{"large messages with lz4 and no acks", with(streamsOver(inMemory, 1, setting{kafka: 20 * ms}), acks0, 0)},
 		{"a login without READ far away", with(streamsOver(inMemory, 1, writeOnly), updates, 0)},
 		{"a thousand cold partitions", with(streamsOver(inMemory, 1000, setting{kafka: 5 * ms}), cold, 0)},
 		{"an error for repeats that are stored again under their producer's id", drawReplay(92)},

@@ -44,14 +44,14 @@ func (s *Pipeline) finishAcks0(p *step.Request) {
 			s.stamping.ReplaceValues(i)
 			s.keying.NoticeForwarded(part, false)
 		case b.Disposition == step.Local && b.Response.ErrorCode != wire.None:
-			s.refuseUnheard(s.client.Topics.Name(part.Topic, part.TopicID))
+			s.refuseAcks0(s.client.Topics.Name(part.Topic, part.TopicID))
 		}
 	}
 }
 
-// refuseUnheard is called if a batch with acks=0 is not stored. A broker closes the connection then, so that the client asks
+// refuseAcks0 is called if a batch with acks=0 is not stored. A broker closes the connection then, so that the client asks
 // for metadata. The requests that have arrived are handled first.
-func (s *Pipeline) refuseUnheard(topic string) {
-	s.client.NoticeUnheardLoss(topic)
+func (s *Pipeline) refuseAcks0(topic string) {
+	s.client.NoticeAcks0Loss(topic)
 	s.conn.StopReading()
 }

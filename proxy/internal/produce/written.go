@@ -120,7 +120,7 @@ func (s *Pipeline) noteNotWritten(part *writer.Part) {
 		s.cfg.Stats.Clients.Failed(s.client.Name(), b.Response.ErrorCode)
 	}
 	if p.Acks0 {
-		s.refuseUnheard(to.Name)
+		s.refuseAcks0(to.Name)
 	}
 }
 

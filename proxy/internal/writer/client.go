@@ -58,7 +58,7 @@ func (s *Set) hasRoom() bool {
 // stored, and its client would send it again through another Oncegate. So the parts that wait get a retriable error,
 // unless their client never retries.
 func (s *Set) isTooLate(w *Writer, now int64) bool {
-	if !s.cfg.Draining.Load() || s.gone || w.unheard > 0 {
+	if !s.cfg.Draining.Load() || s.gone || w.acks0Parts > 0 {
 		return false
 	}
 	wait := int64(w.core.InFlight()+1) * max(w.core.RoundTrip(), w.silence(now))
@@ -165,7 +165,7 @@ func (s *Set) HasPart(w *Writer, matches func(*Part) bool) bool {
 type Backlog struct {
 	Added, Answered uint64 // parts so far
 	Unsent          bool   // some parts have never been sent, or have a client that uses acks=0
-	IsUnheard       bool   // some parts have such a client
+	Acks0           bool   // some parts have such a client
 	IsHeld          bool   // the writer waits for another connection; see Hold
 }
 
@@ -182,8 +182,8 @@ func (s *Set) BacklogIn(at topics.Partition) (b Backlog) {
 // Backlog returns what the writer still has to do. The lock is held.
 func (w *Writer) Backlog() Backlog {
 	return Backlog{
-		Added: w.added, Answered: w.answered, Unsent: len(w.core.Waiting()) > 0 || w.unheard > 0,
-		IsUnheard: w.unheard > 0, IsHeld: len(w.holds) > 0,
+		Added: w.added, Answered: w.answered, Unsent: len(w.core.Waiting()) > 0 || w.acks0Parts > 0,
+		Acks0: w.acks0Parts > 0, IsHeld: len(w.holds) > 0,
 	}
 }
 
@@ -194,16 +194,16 @@ func (w *Writer) Backlog() Backlog {
 // drop it, too, and the program may write newer values. But the silence may be Oncegate's fault, if it has raised acks.
 func (s *Set) ClientGone() (busy []*Writer) {
 	s.gone = true
-	now, hasGivenUp, hasUnheard := s.cfg.Clock.Now(), false, false
+	now, hasGivenUp, hasAcks0 := s.cfg.Clock.Now(), false, false
 	for _, w := range slices.Clone(s.busy) {
 		s.allowRetries(w)
-		hasUnheard = hasUnheard || w.unheard > 0
+		hasAcks0 = hasAcks0 || w.acks0Parts > 0
 		hasGivenUp = hasGivenUp || w.silence(now) >= int64(silentAfter) && !w.core.Parts()[0].Of.AcksRaised
-		if w.troubleSince != 0 && w.unheard == 0 && w.core.InFlight() == 0 {
+		if w.troubleSince != 0 && w.acks0Parts == 0 && w.core.InFlight() == 0 {
 			s.fail(w, lost)
 		}
 	}
-	if hasGivenUp && !hasUnheard {
+	if hasGivenUp && !hasAcks0 {
 		s.hasGivenUp.Store(true)
 		s.abandon()
 	}
@@ -239,7 +239,7 @@ func (w *Writer) isStuck(now int64) bool {
 func (s *Set) Hurry(at topics.Partition) {
 	s.change(func() {
 		s.awaitsEnd = s.awaitsEnd || s.gone
-		if w := s.writers[at]; w != nil && s.gone && w.unheard == 0 && w.isStuck(s.cfg.Clock.Now()) {
+		if w := s.writers[at]; w != nil && s.gone && w.acks0Parts == 0 && w.isStuck(s.cfg.Clock.Now()) {
 			s.abandon()
 		}
 	})
@@ -267,14 +267,14 @@ func (s *Set) Look(f func(roster.Line, roster.Entry)) {
 	}
 }
 
-// unheardPatience is how long libraries keep their messages if no broker can be reached.
-const unheardPatience = 5 * time.Minute
+// acks0Patience is how long libraries keep their messages if no broker can be reached.
+const acks0Patience = 5 * time.Minute
 
 // Patience returns how long the set's parts may wait for a leader. A client with acks=0 can't take them back, and with
 // Kafka alone it would have kept them. Any goroutine may call it.
 func (s *Set) Patience() time.Duration {
-	if s.hasUnheard.Load() {
-		return max(s.cfg.GiveUp, unheardPatience)
+	if s.hasAcks0.Load() {
+		return max(s.cfg.GiveUp, acks0Patience)
 	}
 	return s.cfg.GiveUp
 }

@@ -76,7 +76,7 @@ func (s *Set) prepareJob(w *Writer, l *link, now int64) {
 	if s.isTooLate(w, now) {
 		return
 	}
-	if at := w.core.NotBefore(&s.convoy); at > now && w.unheard == 0 {
+	if at := w.core.NotBefore(&s.convoy); at > now && w.acks0Parts == 0 {
 		s.wakeAt(at, now)
 		return
 	}
@@ -178,7 +178,7 @@ func (j *Job) coverDoubt(r *response) {
 	case j.writer.lowersAcks && r.Code == wire.None:
 		r.Rest = step.Failure(wire.NotEnoughReplicasAfterAppend)
 		r.Code, r.Offset = r.Rest.ErrorCode, r.Rest.BaseOffset
-	case r.Code == wire.NotEnoughReplicas && j.held[0].isUnheard() && len(j.writer.core.Unsettled()) > 0:
+	case r.Code == wire.NotEnoughReplicas && j.held[0].usesAcks0() && len(j.writer.core.Unsettled()) > 0:
 		j.writer.lowersAcks, r.Code = true, wire.RequestTimedOut // after this error, the core sends the batch again
 	}
 }

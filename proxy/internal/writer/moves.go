@@ -122,7 +122,7 @@ func (s *Set) IsAwaited() bool { return !s.conn.HasPassed(s.awaited) }
 // table of topics. The lock is held.
 func (s *Set) Carrying(to Target, known *topics.Table) *Writer {
 	w := s.writers[to.Partition]
-	if w == nil || w.unheard == 0 || s.closed || s.isAbandoned {
+	if w == nil || w.acks0Parts == 0 || s.closed || s.isAbandoned {
 		return nil
 	}
 	if w.Version != to.Version || s.client.Topics != known {

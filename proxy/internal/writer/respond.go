@@ -124,7 +124,7 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 	refusesStamps := cause == produceerr.UserStamps || cause == produceerr.TopicStamps
 	if w.job == nil && (lacksReplicas || refusesStamps && !w.isBare()) {
 		// With acks=0, Kafka alone would store the batch, and nobody can be told. So it goes again, with acks=1 or without a stamp.
-		w.lowersAcks = w.unheard > 0 && w.unheard == len(w.core.Parts())
+		w.lowersAcks = w.acks0Parts > 0 && w.acks0Parts == len(w.core.Parts())
 		w.dropsStamps = w.lowersAcks && refusesStamps
 		if w.lowersAcks || s.owner == nil && lacksReplicas {
 			r.Code = wire.RequestTimedOut // after this error, the core sends the batch again
@@ -157,7 +157,7 @@ func (w *Writer) awaitsReplicas(now int64) bool {
 	if len(parts) > 0 && parts[0].Origin == core.Claimed { // it stands for the parts behind it
 		parts = parts[1:]
 	}
-	if len(parts) <= core.MaxInFlight || parts[0].Of.Request == nil || parts[0].Of.isUnheard() {
+	if len(parts) <= core.MaxInFlight || parts[0].Of.Request == nil || parts[0].Of.usesAcks0() {
 		return false
 	}
 	w.lackingSince = cmp.Or(w.lackingSince, now)
@@ -196,8 +196,8 @@ func (s *Set) collect(w *Writer) {
 			failedIn = p.Request.Number
 		}
 		s.setWaiting(p, false)
-		if p.isUnheard() {
-			w.unheard--
+		if p.usesAcks0() {
+			w.acks0Parts--
 		}
 		if a.Outcome == core.Stored && !a.Filtered {
 			s.noteStored(w, p)

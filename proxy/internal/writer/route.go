@@ -296,7 +296,7 @@ func (s *Set) learn(meta *kmsg.MetadataResponse, matches func(*Writer) bool) {
 				s.failUnlessInFlight(w, code)
 			case meta.Version >= withLeaderEpochs && p.LeaderEpoch < w.leaderEpoch && w.attempts < maxStaleLookups:
 			case s.follow(w, p, meta):
-			case w.unheard > 0: // its parts wait for a leader, and must leave room for those of other partitions
+			case w.acks0Parts > 0: // its parts wait for a leader, and must leave room for those of other partitions
 				s.readsAhead = true
 			default:
 				leaderless = append(leaderless, w)

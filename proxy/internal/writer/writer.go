@@ -163,7 +163,7 @@ type Writer struct {
 	handles       uint64      // topics.Table.Version when the topic's handle was looked up
 
 	added, answered uint64 // parts so far; a part counts as answered once Done has returned
-	unheard         int    // how many parts in the core have a client that uses acks=0
+	acks0Parts      int    // how many parts in the core have a client that uses acks=0
 	lastOffset      int64  // of the last stored part, or −1
 	busyAt          int    // its index in Set.busy, or −1
 	isReady         bool   // it is in Set.ready
@@ -194,7 +194,7 @@ type Set struct {
 	last       *Writer // the result of the last Find
 	swept      int     // how many writers the last sweep has left
 	used       atomic.Bool
-	hasUnheard atomic.Bool // a part with acks=0 was added
+	hasAcks0   atomic.Bool // a part with acks=0 was added
 	hasGivenUp atomic.Bool // see HasGivenUp
 
 	busy  []*Writer // those that have parts
@@ -306,9 +306,9 @@ func (s *Set) Add(w *Writer, p *Part) {
 	s.waitingBytes += len(p.Batch)
 	w.added++
 	w.used = s.cfg.Clock.Seconds()
-	if p.isUnheard() {
-		w.unheard++
-		s.hasUnheard.Store(true)
+	if p.usesAcks0() {
+		w.acks0Parts++
+		s.hasAcks0.Store(true)
 	}
 	if w.busyAt < 0 {
 		w.busyAt, s.busy = len(s.busy), append(s.busy, w)
@@ -325,13 +325,13 @@ func (s *Set) Add(w *Writer, p *Part) {
 	s.markReady(w)
 }
 
-// isUnheard reports whether the part's client uses acks=0.
-func (p *Part) isUnheard() bool { return p.Request != nil && p.Request.Acks0 }
+// usesAcks0 reports whether the part's client uses acks=0.
+func (p *Part) usesAcks0() bool { return p.Request != nil && p.Request.Acks0 }
 
 // allowRetries tells the core whether it may send again. A client that has gone may have written newer values
 // elsewhere. But one with acks=0 expects that all it has sent is stored. A client's own login reaches no other broker.
 func (s *Set) allowRetries(w *Writer) {
-	w.core.Retries = !s.client.SASLPassthrough.Load() && w.Name != "" && (!s.gone || w.unheard > 0)
+	w.core.Retries = !s.client.SASLPassthrough.Load() && w.Name != "" && (!s.gone || w.acks0Parts > 0)
 }
 
 const (

@@ -14,7 +14,7 @@ import (
 
 // Two batches are in flight. The first never reaches the broker, the second does, and the connection breaks. The
 // second must not overtake the first.
-func TestFirstValueIsRefusedUnheard(t *testing.T) {
+func TestFirstValueIsRefusedWithAcks0(t *testing.T) {
 	t.Parallel()
 	for name, keyed := range map[string]bool{"one key": true, "no keys": false} {
 		t.Run(name, func(t *testing.T) {

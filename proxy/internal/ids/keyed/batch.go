@@ -18,12 +18,12 @@ type Batch struct {
 
 // Origin says where a batch comes from, and where it goes.
 type Origin struct {
-	Index     int // in the request; the proxy does not use it
-	Topic     string
-	TopicID   [16]byte
-	Rule      *Rule
-	Link      uint64 // the client's connection
-	IsUnheard bool   // the client uses acks=0
+	Index   int // in the request; the proxy does not use it
+	Topic   string
+	TopicID [16]byte
+	Rule    *Rule
+	Link    uint64 // the client's connection
+	Acks0   bool   // the client uses acks=0
 	// Parts has the number of records in each of the client's batches that were joined into this one.
 	Parts []int32
 

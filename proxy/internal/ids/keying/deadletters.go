@@ -71,7 +71,7 @@ func (j *job) writeLetters() error {
 	}
 	unfit, isUnfit := errors.AsType[unfitLetter](err)
 	// A client with acks=0 would not learn of the refusal, and Kafka alone would store a valid batch.
-	if isUnfit && !(j.isUnheard() && errors.Is(unfit.error, records.ErrTooLarge)) {
+	if isUnfit && !(j.usesAcks0() && errors.Is(unfit.error, records.ErrTooLarge)) {
 		return ask.Refusal(codeForUnreadable(unfit.error))
 	}
 	return err
@@ -146,8 +146,8 @@ func lettersOf(kb *keyed.Batch, due []keys.Repeat) deadletter.Letters {
 // dead-letter topic's producer: the broker would refuse other clients' letters with it.
 type unfitLetter struct{ error }
 
-// unheardTimeout is how long a client with acks=0 waits for its letters. It drops messages if Oncegate is slow to read them.
-const unheardTimeout = 5 * time.Second
+// acks0Timeout is how long a client with acks=0 waits for its letters. It drops messages if Oncegate is slow to read them.
+const acks0Timeout = 5 * time.Second
 
 // deliver writes the letters for some records, and waits for them. It gives a notice if that fails.
 func (j *job) deliver(due []keys.Repeat) (err error) {
@@ -155,8 +155,8 @@ func (j *job) deliver(due []keys.Repeat) (err error) {
 		return nil
 	}
 	kb, timeout := j.kb, j.cfg.GiveUp
-	if j.isUnheard() {
-		timeout = unheardTimeout
+	if j.usesAcks0() {
+		timeout = acks0Timeout
 	}
 	ctx, cancel := context.WithTimeout(j.ctx, timeout)
 	defer cancel()

@@ -80,8 +80,8 @@ func (s *Step) Filter(round []*writer.Job) {
 // idsOf returns what Step.ReadIDs has read from a part.
 func idsOf(part *writer.Part) *keyed.Batch { return part.Request.Stamps[part.Index].Keyed }
 
-// isUnheard reports whether the job's client uses acks=0.
-func (j *job) isUnheard() bool { return j.w.Parts[0].Request.Acks0 }
+// usesAcks0 reports whether the job's client uses acks=0.
+func (j *job) usesAcks0() bool { return j.w.Parts[0].Request.Acks0 }
 
 // begin joins the job's parts. It returns false if they need no slot, or can't get one.
 func (j *job) begin() (needsTurns bool, err error) {
@@ -112,7 +112,7 @@ func (j *job) begin() (needsTurns bool, err error) {
 			one.AwaitOpenings()
 		}
 		return false, nil
-	case j.isUnheard() && j.w.LacksReplicas: // each attempt would cost a producer id
+	case j.usesAcks0() && j.w.LacksReplicas: // each attempt would cost a producer id
 		return false, ask.Refusal(wire.NotEnoughReplicas)
 	}
 	if kb.Raw, err = j.joinBytes(); err != nil { // the broker will say what is wrong with one of them
@@ -154,7 +154,7 @@ func (j *job) joinable() int {
 	var run keyed.Run
 	for n, part := range parts {
 		kb := idsOf(part)
-		mayFollow := n == 0 || part.Request.Acks0 == j.isUnheard() && (kb.MayFollow || hasBacklog && kb.Producer.ID < 0)
+		mayFollow := n == 0 || part.Request.Acks0 == j.usesAcks0() && (kb.MayFollow || hasBacklog && kb.Producer.ID < 0)
 		if !mayFollow || !run.Add(kb) {
 			return n
 		}

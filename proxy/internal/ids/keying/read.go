@@ -38,7 +38,7 @@ func (s *Step) admit(p *step.Request, i int, rule *keyed.Rule) (*keyed.Batch, er
 	}
 	h := &part.Batch
 	kb := s.newBatch(keyed.Origin{
-		Topic: topic, TopicID: topicID, Rule: rule, Link: uint64(s.client.Link), IsUnheard: p.Acks0,
+		Topic: topic, TopicID: topicID, Rule: rule, Link: uint64(s.client.Link), Acks0: p.Acks0,
 		Producer: s.rules.producerOf(part), Epoch: h.ProducerEpoch, BaseSequence: h.BaseSequence, LastSequence: h.LastSequence(),
 	})
 	suitsTopic, err := s.checkPolicy(i, kb)

@@ -49,7 +49,7 @@ func (j *job) shares() iter.Seq2[int, share] {
 // batch has one, all its parts get receipts. Otherwise a tombstone would be stored again, and the values after it, too.
 func (j *job) enterSlot() {
 	kb, slot := j.kb, j.kb.Verdict.Claim.Slot
-	if kb.Producer.ID >= 0 || j.isUnheard() || !j.writesValueWithoutID() {
+	if kb.Producer.ID >= 0 || j.usesAcks0() || !j.writesValueWithoutID() {
 		return
 	}
 	for _, sh := range j.shares() {
@@ -133,7 +133,7 @@ func (j *job) repeatedSuccess(offset int64) wire.PartitionResponse {
 			lacksTime = a.LogAppendTime < 0 && !l.Hidden && offset >= 0
 		}
 	})
-	if j.hasAskedLog || j.isUnheard() || j.client.Disconnected.Load() || !lacksStart && !lacksTime {
+	if j.hasAskedLog || j.usesAcks0() || j.client.Disconnected.Load() || !lacksStart && !lacksTime {
 		return a
 	}
 	j.hasAskedLog = true
@@ -227,7 +227,7 @@ func (j *job) failureFor(err error) *wire.PartitionResponse {
 			j.refuse(part, a)
 		}
 		return nil
-	case j.isUnheard() && m.Cause != produceerr.NotLeader:
+	case j.usesAcks0() && m.Cause != produceerr.NotLeader:
 		j.writeUnchecked(err == errRefused && m.Cause == produceerr.LostReplicas && j.isLastTurn())
 		return nil
 	}

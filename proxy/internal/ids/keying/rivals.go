@@ -53,7 +53,7 @@ func (j *job) writeRivalLetters() error {
 		}
 	}
 	err := j.deliver(due)
-	if j.isUnheard() { // the failure is reported, and nobody would send the records again
+	if j.usesAcks0() { // the failure is reported, and nobody would send the records again
 		return nil
 	}
 	return err

@@ -199,7 +199,7 @@ func (s *Step) mustWaitForHolders(p *step.Request, at stamp.Place, isRetry func(
 			s.cfg.Doubts.release(at, h.set, b.Answered)
 		case h.set == s.set:
 			mustWait = mustWait || h.hasChain
-		case !h.hasChain && b.IsUnheard && s.movesTo(p, h.set): // p will be queued behind its parts
+		case !h.hasChain && b.Acks0 && s.movesTo(p, h.set): // p will be queued behind its parts
 		case !h.hasChain && b.IsHeld && s.isWanted(): // it may be waiting for p
 		case h.hasChain || b.Unsent || isRetry():
 			h.set.Hurry(partition)
