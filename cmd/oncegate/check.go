@@ -162,7 +162,7 @@ func checkStore(ctx context.Context, cfg *config.Config, report *check.Report) {
 	}
 	if err == nil {
 		shared.OnWarning = func(text string) { report.Note(text, "") }
-		err = keystore.Probe(ctx, shared)
+		_, err = keystore.Probe(ctx, shared)
 	}
 	const remedy = "check IDEMPOTENCY_STORE, and the settings for its login and TLS; it must be Redis 7 or newer, and allow GET, SET, DEL, EVAL and INFO"
 	report.Store = check.No

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -161,3 +162,19 @@ func (s *Server) Data() string { return filepath.Join(s.dir, s.engine.data()) }
 // Redialing is the function in which the client library waits for a server that is down. It outlives
 // its client by up to a second, which is no leak.
 const Redialing = "github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial"
+
+// Vanish makes the server look like a machine that is gone: it answers nothing, and new connections hang.
+func (s *Server) Vanish(t testing.TB) {
+	t.Helper()
+	s.Signal(syscall.SIGSTOP)
+	wait.Until(t, "the server has stopped", s.Stopped)
+	// The kernel accepts connections for a stopped process until its queue is full. That has room for 511.
+	for range 1024 {
+		conn, err := net.DialTimeout("tcp", s.Addr, 300*time.Millisecond)
+		if err != nil {
+			return
+		}
+		t.Cleanup(func() { conn.Close() })
+	}
+	t.Fatalf("%s still accepts connections", s.Addr)
+}

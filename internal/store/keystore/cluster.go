@@ -22,6 +22,7 @@ func (s *backend) closeClients() {
 		cluster.Close()
 	}
 	s.first.Close()
+	s.silences.stop()
 }
 
 const onlyOneNode = "can't find the other nodes of the shared store's cluster; it works only while the named node has all ids; allow CLUSTER SHARDS and CLUSTER SLOTS, and let the nodes announce addresses that Oncegate can reach"
@@ -97,4 +98,22 @@ func nodeIDs(ctx context.Context, server redis.Cmdable) (map[string]bool, error)
 func (s *backend) onConnectCheckOnly(ctx context.Context, conn *redis.Conn) error {
 	_, err := s.examine(ctx, conn)
 	return err
+}
+
+const askingRefused = "the shared store's cluster does not allow ASKING, so the store can't be used while a hash slot moves; allow ASKING"
+
+// checkAsking warns if a node of a cluster refuses ASKING. Without that command, a node that takes a hash slot over sends
+// each claim back to the old one.
+func (s *backend) checkAsking(ctx context.Context, node *redis.Conn) {
+	asking := redis.NewStatusCmd(ctx, "asking")
+	pipe := node.Pipeline()
+	pipe.Process(ctx, asking)
+	pipe.Info(ctx, "cluster") // ASKING applies to the next command, which must not be a claim
+	pipe.Exec(ctx)            // a broken connection fails again at its first use
+	if redis.HasErrorPrefix(asking.Err(), "NOPERM") {
+		s.mayNotAsk.Do(func() {
+			s.cfg.Log.Warn(askingRefused)
+			s.warn(askingRefused)
+		})
+	}
 }

@@ -1,12 +1,5 @@
 package keystore
 
-import (
-	"context"
-	"sync"
-
-	"github.com/redis/go-redis/v9"
-)
-
 const (
 	losesIDsText = "the shared store has no replica and no append-only file, so a crash loses all its ids, or all since its last snapshot, " +
 		"and their repeats are stored; set appendonly yes, or add a replica"
@@ -14,26 +7,14 @@ const (
 )
 
 // checkDurability passes a warning to Config.OnWarning if a master has the only copy of its ids.
-func (s *backend) checkDurability(ctx context.Context) error {
-	var warnings sync.Map
-	check := func(ctx context.Context, master *redis.Client) error {
-		text, err := master.Info(ctx).Result()
-		if warning := durabilityWarning(parseInfo(text)); err == nil && warning != "" {
-			warnings.Store(warning, nil)
+func (s *backend) checkDurability(masters []map[string]string) {
+	given := make(map[string]bool)
+	for _, info := range masters {
+		if warning := durabilityWarning(info); warning != "" && !given[warning] {
+			given[warning] = true
+			s.warn(warning)
 		}
-		return err
 	}
-	var err error
-	switch client := s.client().(type) {
-	case *redis.ClusterClient:
-		err = client.ForEachMaster(ctx, check)
-	case *redis.Client:
-		err = check(ctx, client)
-	}
-	for warning := range warnings.Range {
-		s.warn(warning.(string))
-	}
-	return err
 }
 
 // durabilityWarning returns the warning for a master's INFO, or "" if its ids outlive a crash.

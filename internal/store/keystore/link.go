@@ -49,12 +49,20 @@ func (l *link) SyscallConn() (syscall.RawConn, error) {
 // be broken too, or lead to a former master. Each of them would make another command fail.
 func (s *backend) dropConnections() { s.generation.Add(1) }
 
-func (s *backend) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+func (s *backend) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	if s.cfg.Network != nil {
 		return s.cfg.Network(ctx, addr)
 	}
+	l, err := s.connect(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+func (s *backend) connect(ctx context.Context, addr string) (*link, error) {
 	if s.cfg.TLS == nil {
-		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 		if err != nil {
 			return nil, err
 		}
@@ -65,7 +73,7 @@ func (s *backend) dial(ctx context.Context, network, addr string) (net.Conn, err
 	if err != nil {
 		return nil, err
 	}
-	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, network, addr)
+	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-// nearKey is an id that this process has stored. Its window counts from its claim, so it expires no later
+// nearKey is an id that this process has stored, or has found in the log. Its window counts from its claim, so it expires no later
 // than in the store.
 type nearKey struct {
 	key   keys.Key
@@ -25,13 +25,16 @@ type nearKey struct {
 // while it is being restored to a store. But with more ids, restoring would take too long.
 const nearBytes = 300
 
-// nearCache holds the newest ids that this process has stored. Clients are most likely to send these again,
+// nearCache holds the newest ids that this process has settled. Clients are most likely to send these again,
 // and a replica is most likely to lack them. It is safe for concurrent use.
 type nearCache struct {
 	mu    sync.Mutex
 	keys  *keys.Window
 	until []int64 // for each id, at its number modulo the length: see nearKey
-	begin uint64  // all ids with lower numbers have expired
+	// isOwn says for each id that this process has claimed it, and has the broker's word. Of the others, it may not know
+	// the content. So they are only restored, and the store is asked for them.
+	isOwn []bool
+	begin uint64 // all ids with lower numbers have expired
 }
 
 func newNear(limit int64) (*nearCache, error) {
@@ -39,17 +42,20 @@ func newNear(limit int64) (*nearCache, error) {
 	if room > math.MaxInt32 {
 		return nil, fmt.Errorf("can't create a cache of %d bytes", limit)
 	}
-	return &nearCache{keys: keys.NewWindow(int(room), 0), until: make([]int64, room)}, nil
+	return &nearCache{keys: keys.NewWindow(int(room), 0), until: make([]int64, room), isOwn: make([]bool, room)}, nil
 }
 
 func (c *nearCache) untilOf(number uint64) *int64 { return &c.until[number%uint64(len(c.until))] }
 
+func (c *nearCache) isOwnOf(number uint64) *bool { return &c.isOwn[number%uint64(len(c.isOwn))] }
+
 // add adds ids that expire at until, in milliseconds.
-func (c *nearCache) add(all []keys.Stored, until int64) {
+func (c *nearCache) add(all []keys.Stored, until int64, isOwn bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range all {
 		*c.untilOf(c.keys.Next()) = until
+		*c.isOwnOf(c.keys.Next()) = isOwn
 		c.keys.Add(all[i].Key, all[i].Place)
 	}
 }
@@ -60,7 +66,8 @@ func (c *nearCache) lookUp(b *Batch) {
 	defer c.mu.Unlock()
 	now := time.Now().UnixMilli()
 	for i := range b.Records {
-		if at, number := c.keys.Newest(b.Records[i].Key); number != 0 && now < *c.untilOf(number) {
+		at, number := c.keys.Newest(b.Records[i].Key)
+		if number != 0 && now < *c.untilOf(number) && *c.isOwnOf(number) {
 			b.Held[i] = keys.Held{Stored: true, Place: at}
 		}
 	}

@@ -4,23 +4,29 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"sync"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
 // Probe returns an error if Oncegate can't use the store. It claims a few random ids, and frees them again.
 // Unlike Open, it does not write sinceName. It warns of a store that a crash would empty.
-func Probe(ctx context.Context, cfg Config) (err error) {
+//
+// It returns the memory of all masters together.
+func Probe(ctx context.Context, cfg Config) (all Memory, err error) {
 	s := &backend{cfg: cfg}
 	s.near, err = newNear(0)
 	if err != nil {
-		return err
+		return all, err
 	}
+	s.silences = newSilences(s.connect, s.timeout())
 	s.first = s.newClient(cfg.Cluster, s.onConnectCheckOnly)
 	defer s.closeClients()
 	if err := s.first.Info(ctx, "server").Err(); err != nil {
-		return err
+		return all, err
 	}
 	s.adoptCluster(ctx)
 
@@ -36,7 +42,31 @@ func Probe(ctx context.Context, cfg Config) (err error) {
 		err = cmp.Or(err, refusal.(error))
 	}
 	if err != nil {
+		return all, err
+	}
+	masters, err := s.infoOfMasters(ctx)
+	if err != nil {
+		return all, err
+	}
+	s.checkDurability(masters)
+	return memoryOfAll(masters), nil
+}
+
+// infoOfMasters returns the INFO of each master.
+func (s *backend) infoOfMasters(ctx context.Context) (all []map[string]string, err error) {
+	var mu sync.Mutex
+	ask := func(ctx context.Context, master *redis.Client) error {
+		text, err := master.Info(ctx).Result()
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, parseInfo(text))
 		return err
 	}
-	return s.checkDurability(ctx)
+	switch client := s.client().(type) {
+	case *redis.ClusterClient:
+		err = client.ForEachMaster(ctx, ask)
+	case *redis.Client:
+		err = ask(ctx, client)
+	}
+	return all, err
 }

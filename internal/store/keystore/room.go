@@ -23,8 +23,24 @@ func memoryOf(info map[string]string) Memory {
 	return Memory{Used: max(0, number("used_memory")-number("mem_not_counted_for_evict")), Limit: number("maxmemory")}
 }
 
-// fill returns the used share of the limit, from 0 to 1. It is 0 without a limit.
-func (m Memory) fill() float64 {
+// memoryOfAll returns the memory of some masters together, from their INFO. The ids spread evenly over a cluster, and one
+// full master stops all writes. So each master counts as the smallest, and as full as the fullest.
+func memoryOfAll(masters []map[string]string) (all Memory) {
+	fill := 0.0
+	for _, info := range masters {
+		one := memoryOf(info)
+		fill = max(fill, one.Fill())
+		limit := one.Limit * int64(len(masters))
+		if limit > 0 && (all.Limit == 0 || limit < all.Limit) {
+			all.Limit = limit
+		}
+	}
+	all.Used = int64(fill * float64(all.Limit))
+	return all
+}
+
+// Fill returns the used share of the limit, from 0 to 1. It is 0 without a limit.
+func (m Memory) Fill() float64 {
 	if m.Limit <= 0 {
 		return 0
 	}
@@ -35,7 +51,7 @@ func (m Memory) fill() float64 {
 func (s *backend) noteFill() {
 	fill := 0.0
 	for _, sh := range s.shards {
-		fill = max(fill, sh.memory.fill())
+		fill = max(fill, sh.memory.Fill())
 	}
 	s.fill.Store(math.Float64bits(fill))
 }

@@ -45,7 +45,7 @@ func hiding(t *testing.T, server *redis.Server, names ...string) string {
 // probe returns what Probe says of a store.
 func probe(t *testing.T, addr string) (doubts string, err error) {
 	cfg := Config{Addresses: []string{addr}, Window: time.Hour, Log: zap.NewNop(), Timeout: wait.Limit / 2, OnWarning: func(text string) { doubts += text }}
-	err = Probe(t.Context(), cfg)
+	_, err = Probe(t.Context(), cfg)
 	return doubts, err
 }
 

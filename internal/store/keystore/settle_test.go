@@ -88,12 +88,13 @@ func TestWhoSetsKeysWithoutALook(t *testing.T) {
 	}
 }
 
-// The near cache has the newest keys, each until its window is over. That counts from its claim.
+// The near cache has the newest keys, each until its window is over. That counts from its claim. It lists a key that was
+// found in the log, but does not answer for it.
 func TestNearCacheHasTheNewestKeys(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := unconnected(t)
-		check := func(when, want string) {
+		check := func(when, want, found string) {
 			t.Helper()
 			var known, listed []rune
 			b := batch(9, "abcdefghijklmnopqrst")
@@ -107,7 +108,7 @@ func TestNearCacheHasTheNewestKeys(t *testing.T) {
 			for _, n := range s.nearKeys() {
 				listed = append(listed, rune(n.key[0]))
 			}
-			if string(known) != want || string(listed) != want {
+			if string(known) != want || string(listed) != want+found {
 				t.Errorf("%s: it knows %q and lists %q, want %q", when, string(known), string(listed), want)
 			}
 		}
@@ -117,14 +118,14 @@ func TestNearCacheHasTheNewestKeys(t *testing.T) {
 		settleAs(s, long, true)
 		settleAs(s, short, true)
 		settleAs(s, batch(3, "t"), false)
-		check("at first", "defghijklmnopqrs")
+		check("at first", "efghijklmnopqrs", "t")
 		if n := s.nearLen(); n != 16 {
 			t.Errorf("it counts %d keys, want 16", n)
 		}
 		time.Sleep(time.Second)
-		check("after the short window", "defghijklmnop")
+		check("after the short window", "efghijklmnop", "t")
 		time.Sleep(time.Hour)
-		check("after the long one", "")
+		check("after the long one", "", "")
 		if n := s.nearLen(); n != 0 {
 			t.Errorf("it still counts %d keys", n)
 		}

@@ -56,6 +56,8 @@ type backend struct {
 	found atomic.Pointer[redis.ClusterClient] // see adoptCluster
 	near  *nearCache
 
+	silences *silences
+
 	checked  checkedTopics
 	ownMarks atomic.Pointer[OwnMarks]
 
@@ -83,6 +85,7 @@ type backend struct {
 	policyUnknown sync.Once     // logged: a server does not tell whether it evicts ids
 	mayEvict      sync.Once     // logged: only CONFIG GET shows that a server may evict ids
 	evicting      sync.Once     // logged
+	mayNotAsk     sync.Once     // logged: a node of a cluster refuses ASKING
 	refusals      sync.Map      // the first error of each kind of command that was refused permanently
 	fill          atomic.Uint64 // the bits of Stats.Fill
 	since         atomic.Int64  // since when the store has lost no ids; 0 if that must be asked
@@ -104,6 +107,7 @@ func openBackend(cfg Config) (*backend, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.silences = newSilences(s.connect, s.timeout())
 	s.first = s.newClient(cfg.Cluster, s.onConnect)
 	if master, ok := s.first.(*redis.Client); ok {
 		s.single = &shard{heartbeat: s.heartbeatName(0), master: master}
@@ -119,9 +123,13 @@ func openBackend(cfg Config) (*backend, error) {
 func (s *backend) newClient(cluster bool, onConnect func(context.Context, *redis.Conn) error) redis.UniversalClient {
 	cfg := &s.cfg
 	redis.SetLogger(debugLogger{cfg.Log})
+	dial := s.dial
+	if cluster || cfg.Master != "" { // the library has other servers to ask
+		dial = s.silences.dial
+	}
 	return redis.NewUniversalClient(&redis.UniversalOptions{
 		Addrs: cfg.Addresses, IsClusterMode: cluster, MasterName: cfg.Master, DB: cfg.Database,
-		Dialer: s.dial, OnConnect: onConnect, CredentialsProviderContext: s.credentials,
+		Dialer: dial, OnConnect: onConnect, CredentialsProviderContext: s.credentials,
 		DialTimeout: s.timeout(), DialerRetries: 1, ReadTimeout: s.timeout(), ContextTimeoutEnabled: true,
 		MinRetryBackoff: cfg.Pause, MaxRetryBackoff: cfg.Pause,
 		DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
@@ -171,6 +179,9 @@ func (s *backend) examine(ctx context.Context, conn *redis.Conn) (map[string]str
 	}
 	if _, err := s.checkPolicy(ctx, conn, info); err != nil {
 		return nil, err
+	}
+	if info["cluster_enabled"] == "1" {
+		s.checkAsking(ctx, conn)
 	}
 	if info["cluster_enabled"] == "1" && !s.cfg.Cluster && s.cfg.Master == "" && s.cfg.Database == 0 {
 		s.isNode.Store(true)

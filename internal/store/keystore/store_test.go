@@ -368,7 +368,7 @@ func TestNewsOfALargeBatch(t *testing.T) {
 	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
 	v := table.Submit(b.Records, b.Slot)
 	table.Acknowledged(&v, b.Records, 0)
-	var s backend
+	s := unconnected(t)
 	s.Settle(table, v.Claim, false, 0)
 	for _, want := range []int{maxCommands, maxCommands, 1} {
 		if some := s.takeUpdates(maxCommands); len(some) != 1 || len(some[0].names) != want {

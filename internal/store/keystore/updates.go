@@ -57,9 +57,8 @@ func (s *backend) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time
 		u.names = append(u.names, text.name(key))
 		u.values = append(u.values, value)
 	})
-	if isOwner {
-		s.near.add(all, claimed.Add(window).UnixMilli())
-	}
+	// If two Oncegates race for an id, both may learn from the log that it is stored. Neither is its owner then.
+	s.near.add(all, claimed.Add(window).UnixMilli(), isOwner)
 	if isOwner && !u.exact && len(all) == size {
 		u.uncheckedUntil = now.Add(min(defaultTimeout, window/2-now.Sub(claimed)))
 	}
@@ -71,12 +70,15 @@ func (s *backend) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time
 func (s *backend) SettleStored(t *keys.Table, c *keys.Claim, window time.Duration) {
 	u := update{claim: pending(c.Slot, c.At), until: time.Now().Add(s.window(window)), exact: hasExact(c.Records())}
 	var text texts
+	var all []keys.Stored
 	t.Settled(c, func(key keys.Key, at keys.Place, isStored bool) {
 		if isStored {
+			all = append(all, keys.Stored{Key: key, Place: at})
 			u.names = append(u.names, text.name(key))
 			u.values = append(u.values, text.stored(at))
 		}
 	})
+	s.near.add(all, c.At+s.window(window).Milliseconds(), false)
 	s.addUpdate(u)
 	s.flushSoon() // another Oncegate would store them once more
 }

@@ -174,8 +174,7 @@ func (s *backend) check(ctx context.Context, sh *shard) error {
 			s.dropConnections()
 		}
 		sh.disconnect()
-		var cause interface{ Timeout() bool }
-		if !wasConnected || ctx.Err() != nil || errors.As(err, &cause) && cause.Timeout() {
+		if !wasConnected || ctx.Err() != nil || isTimeout(err) {
 			return err
 		}
 	}

@@ -224,3 +224,15 @@ func TestWatchIsRedirected(t *testing.T) {
 		}
 	}
 }
+
+// An id that this process has only found in the log goes back to the store, too. Its owner may have done the same.
+func TestIDsOfARaceAreRestored(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	s := byHand(t, nil, server.Addr)
+	settleAs(s.backend, s.insist(t, 1, "ab"), false)
+	s.checkHealth(t.Context())
+	server.Do(t, "flushall")
+	s.checkHealth(t.Context())
+	expect(t, "at another Oncegate", open(t, nil, server.Addr).claim(t, 2, "abc"), "@0", "@1", "mine")
+}

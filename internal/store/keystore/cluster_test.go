@@ -1,0 +1,47 @@
+package keystore
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/test/redis"
+)
+
+// While a hash slot moves, claims for it need ASKING. The probe says so beforehand, and the log names the right.
+func TestHashSlotMoves(t *testing.T) {
+	t.Parallel()
+	from, bus := startNode(t, 0, 16382)
+	to, _ := startNode(t, 16383, 16383)
+	host, port, _ := strings.Cut(from.Addr, ":")
+	to.Do(t, "cluster", "meet", host, port, bus)
+	allow := func(right string) {
+		for _, node := range []*redis.Server{from, to} {
+			node.Await(t, "cluster_state:ok", "cluster", "info")
+			node.Do(t, "acl", "setuser", "default", right)
+		}
+	}
+	allow("-asking")
+	if doubts, err := probe(t, from.Addr); err != nil || !strings.Contains(doubts, "allow ASKING") {
+		t.Errorf("without the right, the probe says %q, %v", doubts, err)
+	}
+	s := byHand(t, func(c *Config) { c.Cluster = true }, from.Addr)
+	if !s.logged("allow ASKING") {
+		t.Errorf("the log does not warn: %v", s.logs.All())
+	}
+
+	slot := from.Do(t, "cluster", "keyslot", nameOf(keys.Key{'a', 1}))
+	to.Do(t, "cluster", "setslot", slot, "importing", from.Do(t, "cluster", "myid"))
+	from.Do(t, "cluster", "setslot", slot, "migrating", to.Do(t, "cluster", "myid"))
+	if err := s.Claim(t.Context(), []*Batch{batch(1, "a")}); !strings.Contains(fmt.Sprint(err), "the right ASKING") {
+		t.Errorf("without the right, a claim gets %v", err)
+	}
+
+	allow("+asking")
+	s.checkHealth(t.Context())
+	expect(t, "with the right", s.claim(t, 2, "a"), "mine")
+	if doubts, err := probe(t, from.Addr); err != nil || strings.Contains(doubts, "ASKING") {
+		t.Errorf("with the right, the probe says %q, %v", doubts, err)
+	}
+}
