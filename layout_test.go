@@ -68,6 +68,7 @@ var allowed = map[string]string{
 	"internal/recent":                     "",
 	"internal/sorting":                    "",
 	"internal/report/counts":              "",
+	"internal/report/noticed":             "",
 	"internal/report/retries":             "counts stamp",
 	"internal/socket/faults":              "peer",
 	"internal/socket/peer":                "",
@@ -103,7 +104,7 @@ var allowed = map[string]string{
 	"proxy/internal/retries/writers":      "dedup topics",
 	"proxy/internal/track/tracking":       "ask dedup kafkalog notices records step topics upstream windows",
 	"proxy/internal/track/windows":        "dedup",
-	"proxy/internal/writer":               "backoff core dedup endpoint frame kafkalog notices peer records resolver roster step topics upstream",
+	"proxy/internal/writer":               "backoff core counts dedup endpoint frame kafkalog notices peer records resolver roster step topics upstream",
 	"proxy/internal/writer/core":          "",
 	"proxy/internal/writer/resolve":       "backoff kafkalog resolver",
 	"proxy/keyed":                         "keyed keys records topics upstream",
@@ -125,7 +126,7 @@ var allowed = map[string]string{
 // them, or anything in test/, or package testing.
 var forTests = []string{"proxy/test"}
 
-const everywhere = "input kafkaerr printable produceerr recent sequence sorting wire"
+const everywhere = "input kafkaerr noticed printable produceerr recent sequence sorting wire"
 
 var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/kafka/resolver", "proxy/internal/writer/core"}
 

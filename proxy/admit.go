@@ -3,10 +3,13 @@ package proxy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"slices"
+	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -90,12 +93,18 @@ func (p *Proxy) handshakeTLS(conn net.Conn, e *endpoint.Endpoint) bool {
 	ctx, cancel := context.WithTimeout(p.ctx, cmp.Or(p.cfg.FrameTimeout, handshakeTimeout))
 	defer cancel()
 	err := encrypted.HandshakeContext(ctx)
-	if err != nil {
-		p.stats.BadFrames.Add(1)
-		p.log.Warn("closed a client connection: its TLS handshake failed; clients need security.protocol=SSL, and with LISTEN_TLS_CLIENT_CA_FILE also a certificate of that authority",
-			zap.Stringer("client", conn.RemoteAddr()), zap.Stringer("broker", e), zap.Error(err))
+	if err == nil {
+		return true
 	}
-	return err == nil
+	p.stats.BadFrames.Add(1)
+	fields := []zap.Field{zap.Stringer("client", conn.RemoteAddr()), zap.Stringer("broker", e), zap.Error(err)}
+	// A probe only opens the port. The status page must not take it for a client whose writes fail.
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || ctx.Err() != nil {
+		p.log.Warn("a connection has ended during its TLS handshake", fields...)
+		return false
+	}
+	p.log.Warn("closed a client connection: its TLS handshake failed; clients need security.protocol=SSL, and with LISTEN_TLS_CLIENT_CA_FILE also a certificate of that authority", fields...)
+	return false
 }
 
 // admit returns a session, or nil if the connection is refused. The caller must call removeSession.
@@ -134,10 +143,10 @@ func (p *Proxy) removeSession(s *relay.Session) {
 	p.serving.Done()
 }
 
-// noteRefused counts a refused connection, and logs the first one.
+// noteRefused counts a refused connection, and sometimes logs it.
 func (p *Proxy) noteRefused(log *zap.Logger, why string) {
-	refused := p.stats.ConnectionsRefused.Add(1)
-	if refused == 1 {
+	p.stats.ConnectionsRefused.Add(1)
+	if p.loggedRefusal.IsDue(time.Now()) {
 		log.Warn("refused a client connection: " + why)
 	}
 }

@@ -180,6 +180,19 @@ func TestExceptionsAreNoticed(t *testing.T) {
 		write(c, withRecordKey(Plain(0, "a", 7)))
 		return r
 	})
+	check(counts.NewerValue, 1, func(t *testing.T) *Rig { // the newer value comes first in the retry's own batch
+		r := NewRig(t)
+		r.HangUp(t, r.Dial(t), withRecordKey(Plain(0, "a", 7)))
+		write(r.Dial(t), withRecordKey(Plain(0, "ba", 7)))
+		return r
+	})
+	t.Run("a recognised retry, and an equal new message", func(t *testing.T) {
+		t.Parallel()
+		r := NewRig(t)
+		r.HangUp(t, r.Dial(t), withRecordKey(Plain(0, "a", 7)))
+		write(r.Dial(t), withRecordKey(Plain(0, "aa", 7)))
+		Expect(t, "messages", counted(r)[counts.Exceptions[counts.NewerValue].Name], 0)
+	})
 	check(counts.Resent, 3, func(t *testing.T) *Rig { // a part of a chunk fails, and the whole chunk comes again
 		r := NewRig(t)
 		c := r.Dial(t)

@@ -26,6 +26,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/clock"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/retries/writers"
 	"github.com/oncegate/oncegate/proxy/internal/track/windows"
@@ -106,12 +107,13 @@ type Proxy struct {
 	// connGeneration changes when a broker closes one of Oncegate's own connections.
 	connGeneration atomic.Uint64
 
-	ctx        context.Context
-	cancel     context.CancelFunc
-	serving    sync.WaitGroup // sessions
-	background sync.WaitGroup // tick, and the work that follows a start
-	shares     budget.Shares
-	handshakes atomic.Int64 // TLS handshakes under way
+	ctx           context.Context
+	cancel        context.CancelFunc
+	serving       sync.WaitGroup // sessions
+	background    sync.WaitGroup // tick, and the work that follows a start
+	shares        budget.Shares
+	handshakes    atomic.Int64 // TLS handshakes under way
+	loggedRefusal notices.Sometimes
 
 	lossesMu sync.Mutex
 	losses   map[string]uint64 // the counts behind the notices of noticeLosses, by their texts

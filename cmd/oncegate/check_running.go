@@ -54,13 +54,15 @@ func checkRunning(ctx context.Context, strict bool, stdout, stderr io.Writer) in
 	return code
 }
 
-// withProblems returns admin with one more route: the one that checkRunning requests.
-func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cfg *config.Config, letters *deadLetterWatch) http.Handler {
+// withProblems returns admin with one more route: the one that checkRunning requests. misspelt has the
+// warnings about variables that were meant to protect.
+func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cfg *config.Config, letters *deadLetterWatch, misspelt []string) http.Handler {
 	running := &check.Running{Cluster: settings.Cluster, Dialer: settings.Dialer, Bootstrap: cfg.UpstreamBrokers}
 	if cfg.IdempotencyKeys.NeedRegistry() {
 		running.Registry = settings.Keys.Registry
 	}
 	running.Known = func() (problems []string) {
+		problems = append(problems, misspelt...)
 		if err := p.Unbound(); err != nil {
 			problems = append(problems, fmt.Sprintf("there are %v", err))
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/certs"
+	"github.com/oncegate/oncegate/internal/report/noticed"
 )
 
 // rulesFile watches IDEMPOTENCY_KEYS_FILE.
@@ -74,9 +75,7 @@ func (f *rulesFile) refresh() {
 		f.use(f.current)
 		f.log.Info("IDEMPOTENCY_KEYS_FILE has changed; the new rules are used", zap.Stringer("rules", f.current))
 		logKeyRules(f.current, f.cfg.IdempotencyWindow, f.log)
-		for _, w := range f.current.Warnings() {
-			f.log.Warn(w)
-		}
+		warnOfRules(f.current, f.page, f.log)
 	}
 	f.warnIfEmpty()
 }
@@ -100,7 +99,7 @@ func (f *rulesFile) warnOfFault(err error) {
 		Detail: f.fault,
 	}
 	f.page.Show(brokenRules, w)
-	f.log.Error(w.What, zap.Error(err), zap.String("remedy", w.Remedy))
+	f.log.Error(w.What, zap.Error(err), zap.String("remedy", w.Remedy), noticed.Field)
 }
 
 func (f *rulesFile) warnIfEmpty() {
@@ -112,16 +111,4 @@ func (f *rulesFile) warnIfEmpty() {
 		What:   "IDEMPOTENCY_KEYS_FILE has no rule, so no id is checked, and repeats are stored",
 		Remedy: "write the rules into the file; if you want none, remove the setting",
 	})
-}
-
-// warn shows a warning on the status page, and logs it if it is new.
-func warn(page *telemetry.Warnings, log *zap.Logger, cause string, w telemetry.Warning) {
-	if !page.Show(cause, w) {
-		return
-	}
-	fields := []zap.Field{zap.String("remedy", w.Remedy)}
-	if w.Detail != "" {
-		fields = append(fields, zap.String("detail", w.Detail))
-	}
-	log.Warn(w.What, fields...)
 }

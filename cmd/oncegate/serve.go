@@ -42,18 +42,21 @@ func runServe(ctx context.Context, environ []string, stderr io.Writer) int {
 	go leaveRoomForState(ctx, root, limit)
 	log := newLogger(&cfg, stderr)
 	defer log.Sync()
-	for _, w := range warnings {
-		log.Warn(w)
-	}
-	if err := serve(ctx, &cfg, log); err != nil {
+	if err := serve(ctx, &cfg, log, warnings...); err != nil {
 		log.Error("stopped", zap.Error(err))
 		return 1
 	}
 	return 0
 }
 
-// serve runs the whole of Oncegate: topology, listeners, admin server.
-func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
+// serve runs the whole of Oncegate: topology, listeners, admin server. warnings are those about cfg.
+func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ...string) error {
+	page := new(telemetry.Warnings)
+	log = page.Read(log)
+	warnOfSettings(cfg, warnings, page, log)
+	warnOfRules(cfg.IdempotencyKeys, page, log)
+	quit, quitNow := context.WithCancel(ctx)
+	defer quitNow()
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
@@ -79,7 +82,9 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if err := openSharedStore(cfg, &settings.Keys, log); err != nil {
 		return err
 	}
-	settings.Keys.Registry, err = setup.RegistryForRules(cfg, log, func(text string) { log.Warn(text) })
+	settings.Keys.Registry, err = setup.RegistryForRules(cfg, log, func(text string) {
+		warnOfAll(page, log, "registry", []telemetry.Warning{{What: text, Remedy: settingRemedy, Level: telemetry.Info}})
+	})
 	if err != nil {
 		return err
 	}
@@ -91,9 +96,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if err != nil {
 		return err
 	}
-	if err := checkCertificate(cfg, func(text string) { log.Warn(text) }); err != nil {
-		log.Warn(err.Error())
-	}
+	warnOfCertificate(quit, cfg, page, log)
 	if cfg.ListenSASLFile != "" {
 		settings.Credentials, err = credentials.Open("LISTEN_SASL_FILE", string(cfg.ListenSASLFile), log)
 		if err != nil {
@@ -107,13 +110,12 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	if batchJournal != nil {
 		p.RememberPorts(cfg.StateDir, len(stateFiles) == 0)
 	}
-	quit, quitNow := context.WithCancel(ctx)
-	defer quitNow()
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
+	health.Warnings = page
 	health.Registry, health.ForwardsUnchecked = settings.Keys.Registry, settings.Keys.Forward
 	health.AcceptConflicts(acceptingConflicts(cfg.IdempotencyKeys))
-	letters := watchDeadLetters(quit, deadletter.Kafka{Brokers: cfg.UpstreamBrokers, Dialer: dialer}, &health.Warnings, log)
-	handler := withProblems(health, p, &settings, cfg, letters)
+	letters := watchDeadLetters(quit, deadletter.Kafka{Brokers: cfg.UpstreamBrokers, Dialer: dialer}, page, log)
+	handler := withProblems(health, p, &settings, cfg, letters, misspeltProtection(warnings))
 	handler = withStartup(handler, cfg.StateDir, log)
 	handler = machineOf(cfg).Announce(handler)
 	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, handler, log)
@@ -142,18 +144,18 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger) error {
 	)
 	log.Info(nextSteps(p.Bootstrap(), admin, cfg.StatusPage != "off"))
 	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, log)
-	warnOfPod(&health.Warnings, log)
-	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, &health.Warnings, log)
+	warnOfPod(page, log)
+	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, page, log)
 	letters.follow(cfg.IdempotencyKeys)
 	useRules := func(rules config.KeyRules) {
 		p.SetKeyRules(keyRules(rules))
 		health.AcceptConflicts(acceptingConflicts(rules))
-		warnOfOwnIDs(cfg, rules, &health.Warnings, log)
+		warnOfOwnIDs(cfg, rules, page, log)
 		letters.follow(rules)
 	}
-	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: &health.Warnings, log: log, use: useRules})
+	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: page, log: log, use: useRules})
 	if cfg.HasKeyRules() {
-		unmatched := &unmatchedWatch{proxy: p, cluster: cluster, dialer: dialer, page: &health.Warnings, log: log}
+		unmatched := &unmatchedWatch{proxy: p, cluster: cluster, dialer: dialer, page: page, log: log}
 		go unmatched.run(quit)
 	}
 	if batchJournal == nil && bool(cfg.Stamp) {

@@ -106,17 +106,34 @@ func (w *unmatchedWatch) ask(ctx context.Context, names []string) []string {
 		return names
 	}
 	names = slices.DeleteFunc(names, matches)
+	// A topic that a rule has by its very name is not the one that another name was meant for.
+	candidates := slices.DeleteFunc(existing, func(topic string) bool { return w.matched[topic] })
 	for _, name := range names[:min(len(names), maxUnmatchedWarnings)] {
-		warn(w.page, w.log, causeOfUnmatched(name), telemetry.Warning{
-			What:   "a rule names a topic that Oncegate does not see, so it protects nothing there",
-			Remedy: match.Topics(name).AdviceIfUnmatched(existing),
-			Detail: name,
-		})
+		warn(w.page, w.log, causeOfUnmatched(name), warningOfUnmatched(name, candidates))
 		if !slices.Contains(w.warned, name) {
 			w.warned = append(w.warned, name)
 		}
 	}
 	return names
+}
+
+// warningOfUnmatched returns the warning about a name that matches no topic. That is a fault only if one of the
+// candidates was probably meant. Otherwise no message is stored without its rule.
+func warningOfUnmatched(name string, candidates []string) telemetry.Warning {
+	advice := match.Topics(name).AdviceIfUnmatched(candidates)
+	if advice != match.Topics(name).AdviceIfUnmatched(nil) {
+		return telemetry.Warning{
+			What:   "a rule names a topic that Oncegate does not see, so it protects nothing there",
+			Remedy: advice,
+			Detail: name,
+		}
+	}
+	return telemetry.Warning{
+		What:   "a rule waits for its topic, and applies from the first message on",
+		Remedy: advice,
+		Detail: name,
+		Level:  telemetry.Info,
+	}
 }
 
 func causeOfUnmatched(name string) string { return "no topic for " + name }

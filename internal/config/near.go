@@ -38,6 +38,16 @@ func unknown(values map[string]string) (warnings []string) {
 	return warnings
 }
 
+// misspeltProtection matches the warnings of unknown about the settings for ids, retries and their state. Other
+// misspelt settings change no promise, or they show at once, since Kafka can't be reached.
+var misspeltProtection = regexp.MustCompile(`^(.* is not a setting; did you mean (` + protecting + `)\w*\?$|(?i:"?(ONCEGATE.)?(` + protecting + `)).* is not a setting; ')`)
+
+const protecting = `IDEMPOTEN|DEDUP|IN_DOUBT|STATE_|STAMP|RAISE_ACKS|UPSTREAM_IDEMPOTENCE|UPSTREAM_AMBIGUOUS`
+
+// IsMisspeltProtection reports whether a warning of Load is about a misspelt setting without which Oncegate
+// protects less than the user has asked for.
+func IsMisspeltProtection(warning string) bool { return misspeltProtection.MatchString(warning) }
+
 // kubernetesService reports whether Kubernetes sets a variable of this form for
 // every Service of a namespace. A Service named "oncegate" brings
 // ONCEGATE_SERVICE_HOST and ONCEGATE_PORT_9092_TCP, for example.

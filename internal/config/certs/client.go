@@ -77,6 +77,9 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 	}
 	err := errors.Join(stale...)
 	if err == nil {
+		if c.warned != "" {
+			c.log.Info("the TLS files can be used again", zap.String("setting", c.prefix))
+		}
 		c.warned = ""
 		return cfg, nil
 	}
@@ -87,7 +90,7 @@ func (c *Client) Config(host string) (*tls.Config, error) {
 	// previous ones are used.
 	if c.warned != err.Error() {
 		c.warned = err.Error()
-		c.log.Warn("the TLS files have changed and can't be used; the ones read before stay in use", zap.Error(err))
+		c.log.Warn("the TLS files have changed and can't be used; the ones read before stay in use", zap.String("setting", c.prefix), zap.Error(err))
 	}
 	return cfg, nil
 }

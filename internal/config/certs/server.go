@@ -59,7 +59,8 @@ func (s *Server) current(*tls.ClientHelloInfo) (*tls.Config, error) {
 			s.Log.Warn("the TLS files for clients have changed and can't be used; the previous ones stay in use", zap.Error(err))
 		}
 		s.warned = err.Error()
-	} else {
+	} else if s.warned != "" {
+		s.Log.Info("the TLS files for clients can be used again")
 		s.warned = ""
 	}
 	cfg := &tls.Config{Certificates: s.pair.Value, MinVersion: max(s.MinVersion, tls.VersionTLS12)}

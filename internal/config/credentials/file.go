@@ -38,9 +38,10 @@ func (f *File) Users() *Users {
 	defer f.mu.Unlock()
 	err := f.users.Refresh(f.read, f.path)
 	switch {
-	case err == nil:
+	case err == nil && f.warned != "":
+		f.log.Info("LISTEN_SASL_FILE can be used again")
 		f.warned = ""
-	case f.warned != err.Error():
+	case err != nil && f.warned != err.Error():
 		f.warned = err.Error()
 		f.log.Warn("LISTEN_SASL_FILE has changed and can't be used; the previous users stay valid", zap.Error(err))
 	}

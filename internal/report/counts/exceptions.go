@@ -52,8 +52,7 @@ var Exceptions = [...]Words{
 	NewerValue: {
 		Name:   "newer_value",
 		What:   "a client sent an unacknowledged message again after a newer value of its record key; it is stored twice, so that the last value sent is the last in Kafka",
-		Remedy: "after an error, send the failed values again in their order, before any new one",
-		Mild:   true,
+		Remedy: "after an error, send the failed values again in their order, before any new one; or give the messages ids and set a rule",
 	},
 	StoppedWaiting: {
 		Name:   "stopped_waiting",
@@ -93,3 +92,7 @@ var Exceptions = [...]Words{
 		Remedy: "for a job that runs again, add precaution=on to the rule, and run it once more with the header oncegate-again; if these are late repeats, all is well",
 	},
 }
+
+// SlowReplicaText is the notice for a client with acks=1 that has waited for seconds. Oncegate can't see what the leader
+// has waited for, so the text says "probably".
+const SlowReplicaText = "a client with acks=1 has waited for seconds, probably for a replica: Oncegate raises its acks to all, and Kafka needs about ten seconds to drop a dead follower"

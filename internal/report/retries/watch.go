@@ -49,6 +49,7 @@ type record struct {
 	place stamp.Place
 	time  int64            // its timestamp
 	copy  *stamp.Copy      // nil once its receipt has ended
+	spent bool             // its receipt has answered a retry
 	why   counts.Exception // why the receipt has ended
 	ended int64            // when the receipt has ended
 }
@@ -77,9 +78,11 @@ func (w *Watch) Follow(c *stamp.Copy, now int64) {
 	for i, r := range c.Records {
 		at, claim := content{c.Place.Topic, r.Sum}, stamp.Claim{Copy: c, At: i}
 		isOver := !claim.IsOpen() && !claim.IsSpent()
-		switch {
+		switch known := w.records[at]; {
+		case known.copy != c: // the record was forgotten, or an equal one has replaced it
 		case !isOver && !c.Gone(): // the receipt has not ended
-		case w.records[at].copy != c: // the record was forgotten, or an equal one has replaced it
+			known.spent = claim.IsSpent()
+			w.records[at] = known
 		case isOver && r.Key != 0 && c.Complete():
 			w.end(at, counts.NewerValue, now)
 		case unreadable:
@@ -165,6 +168,22 @@ func (w *Watch) remove(at content) {
 	w.busy.Store(len(w.records) > 0)
 }
 
+// NoteClaimed records that a retry has claimed these receipts. A further equal record is then a new message.
+func (w *Watch) NoteClaimed(claims []stamp.Claim) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, c := range claims {
+		if c.Copy == nil {
+			continue
+		}
+		at := content{c.Copy.Place.Topic, c.Copy.Records[c.At].Sum}
+		if known, ok := w.records[at]; ok {
+			known.spent = true
+			w.records[at] = known
+		}
+	}
+}
+
 // NoteRecognised forgets the records that have answered a retry. It must be called before their receipts end.
 func (w *Watch) NoteRecognised(claims []stamp.Claim) {
 	w.mu.Lock()
@@ -233,6 +252,9 @@ func (w *Watch) Find(at stamp.Place, batch []stamp.Record, isNew bool) (found [l
 			found[first.why]++
 		case first.copy != nil && sameClient && first.place != at:
 			found[counts.OtherPartition]++
+		case first.copy != nil && sameClient && r.Key != 0 && !first.spent:
+			// The receipt was passed over, since a newer value comes first in this very batch.
+			found[counts.NewerValue]++
 		case first.copy != nil && !sameClient && isNew:
 			found[counts.OtherClient]++
 		default:

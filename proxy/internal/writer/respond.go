@@ -66,6 +66,7 @@ func (s *Set) produced(l *link, f *flight, frame []byte) error {
 			a.Details = decoded[j]
 		}
 		out.answered = true
+		s.noticeSlowReplica(out.writer, resp.ErrorCode, now)
 		s.respond(out, a, false, now)
 	}
 	if len(r.Partitions) < len(f.batches) {

@@ -58,6 +58,7 @@ type noticeKind struct {
 var noticeKinds = []noticeKind{
 	{notReadyText, WritesFail, ofKafka, nil},
 	{kafkaSilentText, WritesFail, ofKafka, nil},
+	{unboundText, WritesFail, ofKafka, nil},
 	{leaderLostText, WritesFail, ofKafka, nil},
 	{stalledText, WritesFail, ofKafka, nil},
 	{rebuildingText, WritesFail, "", nil},
@@ -115,12 +116,13 @@ var noticeKinds = []noticeKind{
 	{"STATE_DIR lacks some of what Oncegate knows", NotProtected, "", isQuiet},
 	{counts.Exceptions[counts.OtherPartition].What, NotProtected, "", retriesAreCovered},
 	{counts.Exceptions[counts.OtherClient].What, NotProtected, "", retriesAreCovered},
+	{counts.Exceptions[counts.NewerValue].What, NotProtected, "", retriesAreCovered},
 	{counts.Exceptions[counts.TooLate].What, NotProtected, "", retriesAreCovered},
 	{counts.Exceptions[counts.StoppedWaiting].What, NotProtected, "", retriesAreCovered},
 	{counts.Exceptions[counts.Resent].What, NotProtected, "", retriesAreCovered},
 	{counts.Exceptions[counts.Unreadable].What, NotProtected, "", retriesAreCovered},
 
-	{counts.Exceptions[counts.NewerValue].What, Info, "", isQuiet},
+	{counts.SlowReplicaText, Info, "", isQuiet},
 	{counts.Exceptions[counts.Overtaken].What, Info, "", isQuiet},
 	{counts.Exceptions[counts.UnknownOffset].What, Info, "", isQuiet},
 	{"a client is slow", Info, "", isQuiet},

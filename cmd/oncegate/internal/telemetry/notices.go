@@ -66,7 +66,10 @@ func (s *status) signs(v *scene) []sign {
 	for i := range all {
 		one := &all[i]
 		one.logged, one.rule = one.what, v.ruleOf(one.Topic)
-		one.noticeKind, one.order = kindOf(one.what)
+		one.order = len(noticeKinds)
+		if one.level == "" { // otherwise its source has chosen the kind
+			one.noticeKind, one.order = kindOf(one.what)
+		}
 		if one.what == counts.Exceptions[counts.Resent].What && one.rule != nil && one.rule.Rule.Observe && one.rule.Repeated > 0 {
 			one.cause = ofRepeats // its remedy is to enforce the rule
 		}
@@ -79,6 +82,7 @@ func (s *status) signs(v *scene) []sign {
 		}
 		s.advise(one)
 	}
+	blameRaisedAcks(all)
 	return append(all, failingWrites(v, all)...)
 }
 

@@ -181,9 +181,9 @@ func TestMissingIDsAreOneNotice(t *testing.T) {
 func TestAClientThatComesBackProtectedEndsItsNotice(t *testing.T) {
 	t.Parallel()
 	r := newPage(t)
-	c, unheard := r.dial("clicks"), raw.Request(batch(-1, 0, "a"))
-	unheard.Acks = 0
-	if _, err := c.Send(unheard); err != nil {
+	c, acks0 := r.dial("clicks"), raw.Request(batch(-1, 0, "a"))
+	acks0.Acks = 0
+	if _, err := c.Send(acks0); err != nil {
 		t.Fatal(err)
 	}
 	r.await(NotProtected, "acks=0")

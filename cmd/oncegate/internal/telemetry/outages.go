@@ -22,6 +22,7 @@ const (
 	kafkaSilentText   = "no broker answers, so producers wait or get errors"
 	leaderLostText    = "a broker can't be reached, so writes to its partitions wait or fail"
 	stalledText       = "writes are waiting, and Kafka has answered none for some seconds"
+	unboundText       = "Oncegate has no port for a broker, so clients can't write to its partitions"
 	rebuildingText    = "ids are being read from their topics, so producers of these topics get retriable errors"
 	storeRefusesText  = "the shared store can't be used, so every write to a topic with an enforced rule fails"
 	storeForwardsText = "the shared store can't be used, so ids are not checked, and repeats are stored"
@@ -46,6 +47,9 @@ func (s *status) outages(v *scene) (all []sign) {
 		for _, about := range s.withoutLeader(v) {
 			add(leaderLostText, kafkaRemedy, about)
 		}
+	}
+	if err := s.proxy.Unbound(); err != nil {
+		add(unboundText, "free the port, set BROKER_LISTEN_BASE to a free range, or raise BROKER_LISTEN_COUNT", Subject{Detail: shortened(err.Error())})
 	}
 	if v.keys.Rebuilding {
 		add(rebuildingText, "wait until that has ended; with STATE_DIR or IDEMPOTENCY_STORE, a restart needs no IDEMPOTENCY_REBUILD", Subject{})

@@ -149,7 +149,7 @@ func (r *rig) failOnce(code int16) {
 }
 
 // Oncegate itself makes the second attempt for a client with acks=0.
-func TestUnheardRecordsCountOnce(t *testing.T) {
+func TestAcks0RecordsCountOnce(t *testing.T) {
 	t.Parallel()
 	r := newPage(t, withRules(byJSON))
 	c := r.dial("shop")

@@ -24,9 +24,8 @@ const maxSilence = 30 * time.Second
 
 // Server answers on the admin address. Other pods can reach it, so nothing can be changed there.
 type Server struct {
-	// Warnings are shown on the status page, beside the proxy's notices.
-	Warnings Warnings
 	// These must be set before ShowStatus is called.
+	Warnings          *Warnings          // shown on the status page, beside the proxy's notices
 	Registry          *identity.Registry // to compare Avro messages; may be nil
 	ForwardsUnchecked bool               // IDEMPOTENCY_STORE_DOWN=forward
 
@@ -45,7 +44,7 @@ func NewServer(p *proxy.Proxy, cluster *upstream.Cluster, version string) *Serve
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		&collector{proxy: p, cluster: cluster, version: version})
-	s := &Server{mux: http.NewServeMux(), proxy: p, cluster: cluster, maxSilence: maxSilence, version: version}
+	s := &Server{Warnings: new(Warnings), mux: http.NewServeMux(), proxy: p, cluster: cluster, maxSilence: maxSilence, version: version}
 	s.mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	s.mux.HandleFunc("GET /readyz", s.ready)
 	// Compression takes a megabyte while it runs.

@@ -51,9 +51,9 @@ func TestState(t *testing.T) {
 	three := batch(-1, 0, "a")
 	three.Values = append(three.Values, []byte("b"), []byte("c"))
 	r.produce(mail, three)
-	unheard := raw.Request(batch(-1, 0, "a"))
-	unheard.Acks = 0
-	if _, err := clicks.Send(unheard); err != nil {
+	acks0 := raw.Request(batch(-1, 0, "a"))
+	acks0.Acks = 0
+	if _, err := clicks.Send(acks0); err != nil {
 		t.Fatal(err)
 	}
 	r.eventually("all are counted", func() bool { return r.value(`oncegate_batches_total{result="unprotected"}`) == 1 })

@@ -1,24 +1,29 @@
 package telemetry
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/sorting"
 )
 
-// Warnings are the notices on the status page that don't come from the proxy. They go away when
-// their source ends them. The zero value is ready for use.
+// Warnings are the notices on the status page that don't come from the proxy: those that are shown until their
+// source ends them, and those that are read from the log. The zero value is ready for use.
 type Warnings struct {
 	mu      sync.Mutex
-	byCause map[string]sign
+	byCause map[string][]sign
+	logged  map[*logKind]map[logSubject]sign
 }
 
 // Warning is a notice about Oncegate's settings or files.
 type Warning struct {
 	What, Remedy string
 	Detail       string // such as an error; may be empty
+	Level        Level  // "" if kinds.go has it
 }
 
 // maxDetailLength limits a warning's detail, in bytes. The log has all of it.
@@ -31,39 +36,47 @@ func shortened(detail string) string {
 	return strings.ToValidUTF8(detail[:maxDetailLength], "") + "…"
 }
 
-// Show shows a warning, and replaces the last one with the same cause. It reports whether the page
-// changes.
-func (w *Warnings) Show(cause string, one Warning) (changed bool) {
-	n := sign{Subject: Subject{Detail: shortened(one.Detail)}, what: one.What, remedy: one.Remedy, since: time.Now()}
+// Show replaces the warnings that have this cause. It reports whether the page changes.
+func (w *Warnings) Show(cause string, all ...Warning) (changed bool) {
+	var signs []sign
+	for _, one := range all {
+		about := Subject{Detail: shortened(one.Detail)}
+		signs = append(signs, sign{Subject: about, what: one.What, remedy: one.Remedy, since: time.Now(), noticeKind: noticeKind{level: one.Level}})
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if old := w.byCause[cause]; old.what == n.what && old.Subject == n.Subject {
+	if slices.EqualFunc(w.byCause[cause], signs, func(a, b sign) bool { return a.what == b.what && a.Subject == b.Subject }) {
 		return false
 	}
 	if w.byCause == nil {
-		w.byCause = make(map[string]sign)
+		w.byCause = make(map[string][]sign)
 	}
-	w.byCause[cause] = n
+	w.byCause[cause] = signs
+	if len(signs) == 0 {
+		delete(w.byCause, cause)
+	}
 	return true
 }
 
-// End removes the warning with this cause. It reports whether there was one.
-func (w *Warnings) End(cause string) (ended bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	_, ended = w.byCause[cause]
-	delete(w.byCause, cause)
-	return ended
-}
+// End removes the warnings with this cause. It reports whether there was one.
+func (w *Warnings) End(cause string) (ended bool) { return w.Show(cause) }
 
-// signs returns the warnings that are shown.
+// signs returns all warnings, in an order that stays the same.
 func (w *Warnings) signs(now time.Time) (all []sign) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, cause := range slices.Sorted(maps.Keys(w.byCause)) {
-		one := w.byCause[cause]
-		one.last = now
-		all = append(all, one)
+		for _, one := range w.byCause[cause] {
+			one.last = now
+			all = append(all, one)
+		}
 	}
-	return all
+	var logged []sign
+	for _, known := range w.logged {
+		logged = slices.AppendSeq(logged, maps.Values(known))
+	}
+	sorting.Sort(logged, func(a, b sign) int {
+		return cmp.Or(a.since.Compare(b.since), strings.Compare(a.what, b.what), strings.Compare(a.ClientID, b.ClientID))
+	})
+	return append(all, logged...)
 }

@@ -30,7 +30,7 @@ type Config struct {
 	Cluster       *upstream.Cluster
 	Jitter        func(time.Duration) time.Duration
 
-	unexpected notices.Once // see refuseUnexpected
+	unexpected notices.Sometimes // see refuseUnexpected
 }
 
 // Client is the connection that logs in.

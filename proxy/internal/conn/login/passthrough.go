@@ -1,6 +1,8 @@
 package login
 
 import (
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -42,7 +44,7 @@ func (l *Login) identify(token []byte) {
 // refuseUnexpected returns the response to a SASL request that is neither needed nor forwarded. A
 // broker responds in the same way on a listener without SASL, or after a login.
 func (l *Login) refuseUnexpected(h *wire.RequestHeader) kmsg.Response {
-	if l.cfg.Credentials == nil && l.cfg.unexpected.First() {
+	if l.cfg.Credentials == nil && l.cfg.unexpected.IsDue(time.Now()) {
 		l.client.Log().Warn("refused a client's SASL login, because Oncegate itself logs in to the brokers (UPSTREAM_SASL_MECHANISM): use security.protocol=PLAINTEXT or SSL in clients, or set LISTEN_SASL_FILE")
 	}
 	return refusal(h, wire.IllegalSASLState, "refused by Oncegate, not by the broker: SASL is not expected here")

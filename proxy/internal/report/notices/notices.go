@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/report/noticed"
 )
 
 // Notice is one thing that a user should know. Equal notices are logged once.
@@ -162,7 +163,7 @@ func write(log *zap.Logger, n Notice, last bool) {
 	} else if n.Mild {
 		level = zap.InfoLevel
 	}
-	log.Log(level, n.What, fields...)
+	log.Log(level, n.What, append(fields, noticed.Field)...)
 }
 
 // All returns the notices that were logged, oldest first.

@@ -121,6 +121,9 @@ func (r *Table) Submit(q stamp.Question) (v stamp.Verdict, changed <-chan struct
 	}
 	v = r.table.Submit(q)
 	r.syncChanged()
+	if v.Kind == stamp.LeaveOut {
+		r.Watch.NoteClaimed(v.Claims)
+	}
 	return v, r.changed
 }
 

@@ -1,0 +1,35 @@
+package writer
+
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+)
+
+// slowReplicaAfter is more than a busy broker takes, and less than the shortest timeout that is common in clients.
+const slowReplicaAfter = 3 * time.Second
+
+// noticeSlowReplica names the price of raised acks, if w's oldest batch has paid it. code is the leader's response to
+// that batch. The wait for a new leader does not count, since the client would have it with Kafka alone, too.
+func (s *Set) noticeSlowReplica(w *Writer, code int16, now int64) {
+	isSlow := code == wire.None && w.core.Silence(now) >= int64(slowReplicaAfter)
+	// A leader answers REQUEST_TIMED_OUT if it has waited in vain for its followers.
+	if !isSlow && code != wire.RequestTimedOut || len(w.core.Parts()) == 0 {
+		return
+	}
+	oldest := w.core.Parts()[0].Of
+	if !oldest.AcksRaised || oldest.Request == nil || oldest.usesAcks0() {
+		return
+	}
+	hasRule := w.job != nil || oldest.Request.Batches[oldest.Index].Rule != nil // it needs acks=all, whatever RAISE_ACKS says
+	if hasRule || len(s.cfg.Cluster.Brokers()) < 2 {
+		return
+	}
+	s.client.NoticeOnce(notices.Notice{
+		What:   counts.SlowReplicaText,
+		Remedy: "nothing, if the producer can wait: that keeps its messages through a change of leader. RAISE_ACKS=off suits producers that prefer speed",
+		Topic:  w.Name,
+	})
+}
