@@ -10,6 +10,9 @@ type Messages struct {
 	ByID      atomic.Uint64 // their id was stored already
 	Retried   atomic.Uint64 // a client without idempotence sent them again
 	SentAgain atomic.Uint64 // Oncegate sent them again for such a client, and the broker had them
+	// Refilled is the part of ByID that is no repeat for its rule: the first attempt had got no answer, so the rule counts
+	// the retry as stored.
+	Refilled atomic.Uint64
 
 	// These were also sent twice and stored once, but Kafka alone might have done the same.
 	Idempotent atomic.Uint64 // Kafka recognises them by their producer's own sequence numbers

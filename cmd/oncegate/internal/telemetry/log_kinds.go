@@ -125,7 +125,8 @@ var logKinds = []logKind{
 	{noticeKind: noticeKind{"the shared store evicts ids", NotProtected, "", nil}},
 	{noticeKind: noticeKind{"the shared store does not tell whether it may evict ids", Info, "", nil}},
 	{noticeKind: noticeKind{"can't find the other nodes of the shared store's cluster", Info, "", nil}},
-	// These two are logged once. The writes that they refuse have a notice of their own.
+	// These are logged once. The writes that they refuse have a notice of their own.
+	{noticeKind: noticeKind{"the shared store's cluster does not allow ASKING", Info, "", nil}},
 	{noticeKind: noticeKind{"the shared store does not allow a command", Info, "", nil}},
 	{noticeKind: noticeKind{"an id in the shared store can't be read", Info, "", nil}, remedy: "give Oncegate a database of its own"},
 	{noticeKind: noticeKind{"the Schema Registry can't be reached through HTTPS_PROXY", Info, "", nil}},

@@ -38,10 +38,10 @@ func (c *Client) HadBatch(at topics.Partition, resp Success, newest int64) (had 
 func (c *Client) Counts() *counts.Messages { return &c.Common.Stats.Messages }
 
 // CountStopped counts duplicates that were stopped for this client. If Kafka alone might have dropped a first
-// attempt, its duplicate counts as unsure instead; see counts.Abandoned.
-func (c *Client) CountStopped(stopped *atomic.Uint64, duplicates uint64) {
+// attempt, its duplicate counts as unsure instead; see counts.Abandoned. It returns how many are sure.
+func (c *Client) CountStopped(stopped *atomic.Uint64, duplicates uint64) (sure uint64) {
 	if duplicates == 0 {
-		return
+		return 0
 	}
 	unsure := duplicates
 	if !c.GaveUp.Load() {
@@ -49,6 +49,7 @@ func (c *Client) CountStopped(stopped *atomic.Uint64, duplicates uint64) {
 	}
 	c.Counts().Unsure.Add(unsure)
 	stopped.Add(duplicates - unsure)
+	return duplicates - unsure
 }
 
 // CountException counts the messages that an exception affects. It raises one notice for each client and topic.
