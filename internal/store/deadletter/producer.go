@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
 )
@@ -37,6 +38,7 @@ type Producer struct {
 	idempotent bool
 	life       context.Context // the connections are closed when it ends
 	end        context.CancelFunc
+	inFlight   *semaphore.Weighted // bytes; see maxInFlight
 
 	// sarama refuses a message that is larger than its batches may be, and does not split a batch that the broker
 	// refuses. So large messages have a producer of their own, which writes them one by one.
@@ -57,7 +59,7 @@ func (k Kafka) Producer(ctx context.Context, topic string) (*Producer, error) {
 }
 
 func (k Kafka) producer(ctx context.Context, t topicInfo, idempotent bool) *Producer {
-	p := &Producer{kafka: k, topic: t, idempotent: idempotent}
+	p := &Producer{kafka: k, topic: t, idempotent: idempotent, inFlight: semaphore.NewWeighted(maxInFlight)}
 	p.life, p.end = context.WithCancel(ctx)
 	return p
 }
@@ -78,13 +80,18 @@ func (p *Producer) batchBytes() int {
 	return min(cmp.Or(p.topic.maxBytes, largest), largest)
 }
 
+// maxInFlight keeps each request below 1,000,000 bytes, since some services close the connection after a larger one.
+// sarama limits only a partition's batch, and puts all that it has for a broker into one request. So it never gets more.
+const maxInFlight = 900_000
+
 // Send writes messages in their order, and returns when Kafka has stored all of them. After an
 // error, some may be stored.
 func (p *Producer) Send(all []Message) error {
 	isLarge := func(m *Message) bool { return m.Size() > p.batchBytes() }
 	for len(all) > 0 {
-		large, n := isLarge(&all[0]), 1
-		for n < len(all) && isLarge(&all[n]) == large {
+		large, n, size := isLarge(&all[0]), 1, all[0].Size()
+		for n < len(all) && isLarge(&all[n]) == large && size+all[n].Size() <= maxInFlight {
+			size += all[n].Size()
 			n++
 		}
 		refused, err := p.send(all[:n], large)
@@ -115,9 +122,16 @@ func (p *Producer) send(all []Message, alone bool) (failed []Message, err error)
 	if err != nil {
 		return all, err
 	}
-	converted := make([]*sarama.ProducerMessage, len(all))
+	converted, size := make([]*sarama.ProducerMessage, len(all)), int64(0)
 	for i := range all {
 		converted[i] = p.convert(&all[i])
+		size += int64(all[i].Size())
+	}
+	if !alone {
+		if err := p.inFlight.Acquire(p.life, size); err != nil {
+			return all, err
+		}
+		defer p.inFlight.Release(size)
 	}
 	err = to.SendMessages(converted)
 	errs, ok := errors.AsType[sarama.ProducerErrors](err)
