@@ -68,18 +68,21 @@ func acceptingConflicts(rules config.KeyRules) (names []string) {
 	return names
 }
 
-// logKeyRules logs each rule with all its options. window is IDEMPOTENCY_WINDOW.
+// logKeyRules logs each rule with its options. window is IDEMPOTENCY_WINDOW.
 func logKeyRules(rules config.KeyRules, window time.Duration, log *zap.Logger) {
 	for i, r := range rules {
-		conflict, missing := "drop", "store"
-		if r.RejectConflicts {
-			conflict = "reject"
+		fields := []zap.Field{zap.Stringer("rule", r), zap.String("window", config.FormatDuration(cmp.Or(r.Window, window)))}
+		switch { // without the option, conflicts are skipped, too; but conflict=drop also ends their warning
+		case r.RejectConflicts:
+			fields = append(fields, zap.String("conflict", "reject"))
+		case r.DropConflicts:
+			fields = append(fields, zap.String("conflict", "drop"))
 		}
+		missing := "store"
 		if r.RejectMissing {
 			missing = "reject"
 		}
 		// The logger samples equal messages, so each message includes the rule's number.
-		log.Info(fmt.Sprintf("rule %d for idempotency keys", i+1), zap.Stringer("rule", r),
-			zap.String("window", config.FormatDuration(cmp.Or(r.Window, window))), zap.String("conflict", conflict), zap.String("missing", missing))
+		log.Info(fmt.Sprintf("rule %d for idempotency keys", i+1), append(fields, zap.String("missing", missing))...)
 	}
 }

@@ -80,7 +80,7 @@ func TestDeliveryHeaders(t *testing.T) {
 
 func TestEachRuleIsLogged(t *testing.T) {
 	t.Parallel()
-	cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS=a json:id enforce window=1w missing=reject; b key observe"})
+	cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS=a json:id enforce window=1w missing=reject; b header:id observe conflict=drop"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,8 +91,8 @@ func TestEachRuleIsLogged(t *testing.T) {
 	core, logs := observer.New(zap.InfoLevel)
 	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, zap.New(core))
 	for i, want := range []string{
-		"map[conflict:drop missing:reject rule:a json:id enforce window=7d missing=reject window:7d]",
-		"map[conflict:drop missing:store rule:b key observe window:1d]",
+		"map[missing:reject rule:a json:id enforce window=7d missing=reject window:7d]",
+		"map[conflict:drop missing:store rule:b header:id observe conflict=drop window:1d]",
 	} {
 		if got := fmt.Sprint(logs.All()[i].ContextMap()); got != want {
 			t.Errorf("%s, want %s", got, want)

@@ -109,7 +109,7 @@ func (j *judge) doubts(t *trial) []Remark {
 	case t.second != nil:
 		doubt(true, "meaning", "if two messages can have the same %s and the same %s, the second is lost", id, fields.Short(t.second.Part))
 	default:
-		doubt(!t.id.role.namesMessage(), "meaning", "if a later message can have the same %s, such as an update, it is lost; with %[1]s+content, only equal ones are left out", id)
+		doubt(!t.id.role.namesMessage(), "meaning", "if a later message can have the same %s, such as an update, it is lost; %[1]s+content keeps them apart, but also stores a repeat that differs", id)
 		doubt(t.id.shape != fields.Random && t.id.role != roleDeclared, "not_random",
 			"%s is not random; if it starts again, or each producer counts for itself, messages are lost", id)
 	}

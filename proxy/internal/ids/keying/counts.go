@@ -57,7 +57,7 @@ func (rep *reporter) countSkipped(kb *keyed.Batch, written []bool) {
 		rep.sampleConflicts(kb.Rule, kb.Topic, kb.Raw, all)
 		rep.client.NoticeOnce(notices.Notice{
 			What:   "a client sends messages with a known id but other content; these messages are skipped",
-			Remedy: "if they are different messages, give each its own id, and add conflict=reject or dead-letter= to the rule so that none is lost; if they differ only in a time, name the other fields with compare= in the rule",
+			Remedy: conflictAdvice(kb.Rule),
 			Topic:  kb.Topic,
 		})
 	}

@@ -68,23 +68,42 @@ var (
 	ruleFindsNoIDs = notices.Notice{What: "most messages of a rule have no id, so the rule does not protect them"}
 	ruleRejectsAll = notices.Notice{What: "most messages of a rule have no id, so the rule rejects them"}
 
-	// Oncegate keeps only a digest of the first copy, so it can't tell a new time from another message.
-	conflictsSkipped = notices.Notice{
-		What: "many messages of a rule have a known id but other content, and are skipped",
-		Remedy: "if they are repeats that only have a new time or schema, name the other fields with compare= in the rule. " + findIDAdvice +
-			", dead-letter=TOPIC to keep them elsewhere, or conflict=reject to give their producers an error",
-	}
-	conflictsObserved = notices.Notice{
-		What:   "many messages of a rule have a known id but other content, and enforce would not store them",
-		Remedy: "'oncegate check kafka' names the fields in which they differ: " + conflictsSkipped.Remedy,
-	}
-	conflictsRejected = notices.Notice{
-		What:   "many messages of a rule have a known id but other content, and are rejected",
-		Remedy: "if they are repeats that only have a new time or schema, name the other fields with compare= in the rule, or remove conflict=reject. " + findIDAdvice,
-	}
+	// Their remedies depend on the rule; see conflictAdvice.
+	conflictsSkipped  = notices.Notice{What: "many messages of a rule have a known id but other content, and are skipped"}
+	conflictsObserved = notices.Notice{What: "many messages of a rule have a known id but other content, and enforce would not store them"}
+	conflictsRejected = notices.Notice{What: "many messages of a rule have a known id but other content, and are rejected"}
 )
 
-const findIDAdvice = "If they are different messages, find a unique id with 'oncegate audit --suggest'; or add +content to the identity to store such records"
+// conflictAdvice says what to do about the conflicts of a rule. It names only options that the rule lacks. Oncegate keeps
+// only a digest of the first copy, so it can't tell a new time from another message.
+//
+// It is called for each batch with conflicts, so each result is a constant.
+func conflictAdvice(rule *keyed.Rule) string {
+	const (
+		addCompare    = "if they are repeats that only have a new time or schema, name the other fields with compare= in the rule"
+		narrowCompare = "if they are repeats, remove the parts that change from compare="
+		giveIDs       = ". If they are different messages, give each its own id, or find a unique one with 'oncegate audit --suggest'"
+		observed      = "'oncegate check kafka' names the fields in which they differ: "
+		rejected      = ", or remove conflict=reject"
+		keepThem      = "; and add conflict=reject or dead-letter= to the rule, so that none is lost"
+		restore       = "'oncegate restore --topic TOPIC --conflicts' puts them back from the dead-letter topic"
+	)
+	var without, with string // for a rule without compare=, and one with it
+	switch {
+	case rule.Observe:
+		without, with = observed+addCompare+giveIDs, observed+narrowCompare+giveIDs
+	case rule.RejectConflicts:
+		without, with = addCompare+rejected+giveIDs, narrowCompare+rejected+giveIDs
+	case keyed.DeadLetterOf(rule) == "":
+		without, with = addCompare+giveIDs+keepThem, narrowCompare+giveIDs+keepThem
+	default:
+		without, with = addCompare+giveIDs+". Once the rule has compare=, "+restore, narrowCompare+giveIDs+"; "+restore
+	}
+	if rule.Compare == "" {
+		return without
+	}
+	return with
+}
 
 const correctRuleAdvice = "; or correct the rule: 'oncegate check kafka' lists the names in the records, and 'oncegate audit --suggest' finds their id"
 
@@ -178,7 +197,7 @@ func (rep *reporter) noticeConflicts(topic string, rule *keyed.Rule, name string
 	} else if rule.RejectConflicts {
 		n = conflictsRejected
 	}
-	n.Topic, n.Detail = topic, name
+	n.Topic, n.Detail, n.Remedy = topic, name, conflictAdvice(rule)
 	rep.client.Notice(n)
 }
 
