@@ -19,6 +19,9 @@ import (
 //
 // Its name is "oncegate:checked:TOPIC", and its value is text: "SINCE IDENTITY WINDOW", with times in milliseconds. Earlier
 // releases ignore it. Another layout gets another name.
+//
+// A topic that was empty at its first batch lacks no id, however recent that time is. "oncegate:empty:TOPIC" says so. Its
+// value is "SINCE WHOLE": the topic's time and that of sinceName, as they were then. It is void once either has changed.
 
 // Enforced is a topic, and the rule that is enforced for it.
 type Enforced struct {
@@ -28,6 +31,8 @@ type Enforced struct {
 }
 
 func nameOfChecked(topic [16]byte) string { return fmt.Sprintf("%schecked:%x", prefix, topic) }
+
+func nameOfEmpty(topic [16]byte) string { return fmt.Sprintf("%sempty:%x", prefix, topic) }
 
 // renewChecked returns the time, which begins anew under another identity. A shorter window has forgotten the older ids. Its
 // arguments are the current time, the identity, the window, and how long the entry is kept.
@@ -52,8 +57,10 @@ type checkedTopics struct {
 }
 
 type checkedTopic struct {
-	since int64
-	used  time.Time
+	since    int64
+	used     time.Time
+	times    string // what the entry of an empty topic must hold
+	wasEmpty bool   // it holds that
 }
 
 // CheckedSince returns the time since which the store has all ids of a topic, in milliseconds. It is the current time if that
@@ -73,7 +80,34 @@ func (s *backend) CheckedSince(ctx context.Context, e Enforced) int64 {
 		return now.UnixMilli()
 	}
 	t.used = now
+	if t.wasEmpty {
+		return 0
+	}
 	return t.since
+}
+
+// NoteIfEmpty records that a topic lacks no id, if isEmpty says that it has no records. It waits for the store. If that fails,
+// the topic counts as one that may lack ids.
+func (s *backend) NoteIfEmpty(ctx context.Context, e Enforced, isEmpty func() bool) {
+	// The times are read first, so that a loss during isEmpty changes them.
+	if s.CheckedSince(ctx, e) == 0 {
+		return
+	}
+	c := &s.checked
+	c.mu.Lock()
+	times := ""
+	if t := c.known[e]; t != nil && !c.unchecked[e.Topic] {
+		times = t.times
+	}
+	c.mu.Unlock()
+	if times == "" {
+		return
+	}
+	if isEmpty() {
+		_ = s.send(ctx, nil, func(pipe redis.Pipeliner) { pipe.Set(ctx, nameOfEmpty(e.Topic), times, s.window(e.Window)+checkedTTL) })
+	}
+	// If the topic is not empty, another Oncegate may have found it empty a moment ago, and written since.
+	_ = s.readChecked(ctx, []Enforced{e})
 }
 
 // NoteUnchecked records that records are written to a topic without a check of their ids.
@@ -96,13 +130,14 @@ func (s *backend) syncChecked(ctx context.Context) error {
 	unchecked := sorting.Sorted(maps.Keys(c.unchecked), func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
 	for e, t := range c.known {
 		if c.unchecked[e.Topic] {
-			t.since = time.Now().UnixMilli()
+			t.since, t.wasEmpty = time.Now().UnixMilli(), false
 		}
 	}
 	clear(c.unchecked)
 	c.mu.Unlock()
 	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
 		for _, topic := range unchecked {
+			pipe.Del(ctx, nameOfEmpty(topic))
 			pipe.Del(ctx, nameOfChecked(topic))
 		}
 	})
@@ -121,12 +156,14 @@ func (s *backend) readChecked(ctx context.Context, all []Enforced) error {
 		return nil
 	}
 	now, responses := time.Now(), make([]*redis.Cmd, len(all))
+	empty := make([]*redis.StringCmd, len(all))
 	whole := redis.NewStringCmd(ctx, "get", sinceName)
 	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
 		pipe.Process(ctx, whole)
 		for i, e := range all {
 			window := s.window(e.Window)
 			responses[i] = pipe.Eval(ctx, renewChecked, []string{nameOfChecked(e.Topic)}, now.UnixMilli(), e.Identity, milliseconds(window), milliseconds(window+checkedTTL))
+			empty[i] = pipe.Get(ctx, nameOfEmpty(e.Topic))
 		}
 	})
 	if err != nil {
@@ -149,7 +186,11 @@ func (s *backend) readChecked(ctx context.Context, all []Enforced) error {
 			c.known[e] = &checkedTopic{used: now}
 		}
 		text, _ := responses[i].Text()
-		c.known[e].since = max(c.known[e].since, timeIn(text), timeIn(whole.Val()))
+		t, since := c.known[e], max(timeIn(text), timeIn(whole.Val()))
+		t.times = fmt.Sprint(timeIn(text), timeIn(whole.Val()))
+		// If this process knows of a later time, the store has gone back to an older state.
+		t.wasEmpty = empty[i].Val() == t.times && since >= t.since
+		t.since = max(t.since, since)
 	}
 	return nil
 }

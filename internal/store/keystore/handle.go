@@ -86,6 +86,13 @@ func (s *Store) CheckedSince(ctx context.Context, e Enforced) int64 {
 	return s.hidden.(*backend).CheckedSince(ctx, e)
 }
 
+// NoteIfEmpty records that a topic lacks no id, if it is empty; see backend.NoteIfEmpty.
+//
+//go:noinline
+func (s *Store) NoteIfEmpty(ctx context.Context, e Enforced, isEmpty func() bool) {
+	s.hidden.(*backend).NoteIfEmpty(ctx, e, isEmpty)
+}
+
 // NoteUnchecked records that the store lacks ids of a topic; see backend.NoteUnchecked.
 //
 //go:noinline

@@ -6,9 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/redis"
@@ -115,33 +117,53 @@ func TestAValueBeforeItsTombstoneIsStoredOnce(t *testing.T) {
 	})
 }
 
-// A known value comes after one without an id. It is stored again if that is a retry, too, or if only the last counts.
+// A known value comes after one without an id. It is stored again only where the last value counts, or may count.
 func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
 	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
-		for _, c := range []struct{ policy, second, last string }{
-			{"compact", "k=old k=new#1", "new"},
-			{"delete", "k=old k=new#1", "new"},
-			{"compact", "k=other k=new#1", "new"},
-			{"delete", "k=other k=new#1", "other"},
+		for _, c := range []struct{ policy, precaution, values string }{
+			{"compact", "", "onon"},
+			{"delete", keyed.PrecautionOn, "onon"},
+			{"unknown", "", "onon"},
+			{"delete", "", "ono"},
 		} {
-			r := newTopicRig(t, c.policy, store)
-			now := time.Now().UnixMilli()
-			for _, words := range []string{"k=old k=new#1", c.second} {
-				Expect(t, "code", r.Dial(t).Produce(rowsAt(now, words))[0].Code, 0)
+			r := newTopicRig(t, strings.Replace(c.policy, "unknown", "delete", 1), func(cfg *proxy.Config) {
+				store(cfg)
+				withPrecaution(c.precaution)(cfg)
+			})
+			if c.policy == "unknown" {
+				refuseSettings(r)
 			}
-			Expect(t, fmt.Sprint("last value of ", c), lastValues(r, t)["k"], c.last)
+			write(t, r, "k=o k=n#1")
+			write(t, r, "k=o k=n#1")
+			Expect(t, fmt.Sprint("values of ", c), r.Values(t), c.values)
 		}
 	})
 }
 
-// The value without an id was made before this Oncegate started. So it may be a retry, though it is new here.
-func TestAValueFromBeforeTheStartUndoesNoLaterValue(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
-		before := time.Now().Add(-time.Second).UnixMilli()
-		r := NewRig(t, ByHeader, store)
-		for _, words := range []string{"k=new#1", "k=old k=new#1"} {
-			Expect(t, "code", r.Dial(t).Produce(rowsAt(before, words))[0].Code, 0)
+// refuseSettings lets the broker refuse to tell the settings of topics.
+func refuseSettings(r *Rig) {
+	r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.KeepControl()
+		resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+		for _, asked := range req.(*kmsg.DescribeConfigsRequest).Resources {
+			resp.Resources = append(resp.Resources, kmsg.DescribeConfigsResponseResource{
+				ErrorCode: kerr.TopicAuthorizationFailed.Code, ResourceType: asked.ResourceType, ResourceName: asked.ResourceName,
+			})
 		}
-		Expect(t, "last value", lastValues(r, t)["k"], "new")
+		return resp, nil, true
+	})
+}
+
+// An ordinary topic has payments, and logins without an id under the same record key. Neither equal logins nor those from
+// before Oncegate's start let a payment's repeat through.
+func TestEventsWithoutIDsLetNoRepeatThrough(t *testing.T) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		for _, age := range []time.Duration{0, time.Minute} {
+			r := newTopicRig(t, "delete", store)
+			for _, words := range []string{"k=p#1", "k=l", "k=l", "k=p#1", "k=l k=p#1"} {
+				Expect(t, "code", r.Dial(t).Produce(rowsAt(time.Now().Add(-age).UnixMilli(), words))[0].Code, 0)
+			}
+			Expect(t, fmt.Sprint("values with the age ", age), r.Values(t), "plll")
+		}
 	})
 }

@@ -27,6 +27,12 @@ func write(t *testing.T, r *Rig, batches ...string) {
 	}
 }
 
+// writeBeforeTheRule gives the topic a record whose id Oncegate does not know.
+func writeBeforeTheRule(t *testing.T, r *Rig) {
+	t.Helper()
+	Expect(t, "directly", r.Direct(t).Produce(rows("earlier=0#earlier"))[0].Code, 0)
+}
+
 func beside(t *testing.T, r *Rig, change ...func(*proxy.Config)) *Rig {
 	return NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), change...)
 }
@@ -49,6 +55,7 @@ func TestOldRecordCountsForAllOncegates(t *testing.T) {
 	} {
 		one := newTopicRig(t, c.policy, Sharing(t, server))
 		other := beside(t, one, Sharing(t, server))
+		writeBeforeTheRule(t, one)
 		write(t, one, c.first...)
 		before := one.Direct(t).End(0)
 		write(t, other, "k=2#b", "k=2#b")
@@ -79,11 +86,21 @@ func TestOldRecordOutlivesARestart(t *testing.T) {
 // checkedLongAgo returns an Oncegate whose compacted topic has had its rule for longer than the window.
 func checkedLongAgo(t *testing.T, server *redis.Server) *Rig {
 	first := newTopicRig(t, "compact", Sharing(t, server))
+	writeBeforeTheRule(t, first)
 	write(t, first, "other=0#0")
 	Expect(t, "shutdown", first.Shutdown(t.Context()), nil)
 	const age = `redis.call('SET', KEYS[1], (string.gsub(redis.call('GET', KEYS[1]), '^%d+', '1'))) return 'OK'`
 	server.Do(t, "eval", age, 1, fmt.Sprintf("oncegate:checked:%x", first.Broker.TopicInfo(Topic).TopicID))
 	server.Do(t, "set", "oncegate:since", 1)
+	return first
+}
+
+// checkedFromTheStart returns an Oncegate whose compacted topic has had its rule since it was empty.
+func checkedFromTheStart(t *testing.T, server *redis.Server) *Rig {
+	first := newTopicRig(t, "compact", Sharing(t, server))
+	server.Await(t, "1", "exists", "oncegate:since")
+	write(t, first, "other=0#0")
+	Expect(t, "shutdown", first.Shutdown(t.Context()), nil)
 	return first
 }
 
@@ -97,6 +114,12 @@ func takesPrecaution(t *testing.T, r *Rig) bool {
 }
 
 func TestPrecautionHoldsOnlyWhileIDsAreMissing(t *testing.T) {
+	t.Parallel()
+	t.Run("an old topic", func(t *testing.T) { testPrecautionAfterEvents(t, checkedLongAgo) })
+	t.Run("a new topic", func(t *testing.T) { testPrecautionAfterEvents(t, checkedFromTheStart) })
+}
+
+func testPrecautionAfterEvents(t *testing.T, prepare func(*testing.T, *redis.Server) *Rig) {
 	t.Parallel()
 	rule := func(change func(*keyed.Rule)) func(*proxy.Config) {
 		return func(c *proxy.Config) { change(&c.Keys.Rules[0]) }
@@ -117,6 +140,11 @@ func TestPrecautionHoldsOnlyWhileIDsAreMissing(t *testing.T) {
 		"an outage without a write": {false, func(t *testing.T, r *Rig, s *redis.Server) { outage(t, r, s) }},
 		"an unchecked write":        {true, func(t *testing.T, r *Rig, s *redis.Server) { outage(t, r, s, "k=1#1") }},
 		"lost data":                 {true, func(t *testing.T, _ *Rig, s *redis.Server) { s.Do(t, "flushall") }},
+		"a failover that loses only the newest writes": {true, func(t *testing.T, _ *Rig, s *redis.Server) {
+			const heartbeats = `redis.call('KEYS', 'oncegate:mark:*')`
+			s.Await(t, "2", "eval", "return #"+heartbeats, 0)
+			s.Do(t, "eval", "return redis.call('DEL', unpack("+heartbeats+"))", 0)
+		}},
 		"an Oncegate that observes": {true, func(t *testing.T, r *Rig, s *redis.Server) {
 			write(t, beside(t, r, Sharing(t, s), rule(func(r *keyed.Rule) { r.Observe = true })), "k=1#1")
 		}},
@@ -127,7 +155,7 @@ func TestPrecautionHoldsOnlyWhileIDsAreMissing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			server := redis.Start(t)
-			first := checkedLongAgo(t, server)
+			first := prepare(t, server)
 			writer, watcher := beside(t, first, Sharing(t, server), forwarding), beside(t, first, Sharing(t, server))
 			Expect(t, "the precaution before", takesPrecaution(t, writer) || takesPrecaution(t, watcher), false)
 			c.event(t, writer, server)

@@ -44,6 +44,7 @@ type Content struct {
 	ValueDigests    []keys.Record     // see Keys.CountOtherValues; nil unless the rule is about record keys
 	RecordKeys      []keys.Row        // see ReadRecordKeys
 	Compacted       bool              // only the last value of a record key counts: the topic is compacted, or the rule says so
+	ValuesAreOld    bool              // a value without an id is an old record, as a tombstone is; see package replay
 	OldestTimestamp int64
 }
 

@@ -67,6 +67,7 @@ func Join(parts []*Batch) *Batch {
 		return first
 	}
 	kb := &Batch{Origin: first.Origin, Content: Content{Identity: first.Identity, Compacted: first.Compacted, OldestTimestamp: first.OldestTimestamp}}
+	kb.ValuesAreOld = first.ValuesAreOld
 	kb.LastSequence, kb.LacksRead, kb.ListsRead = last.LastSequence, last.LacksRead, last.ListsRead
 	count := 0
 	kb.Parts = make([]int32, len(parts))

@@ -62,7 +62,8 @@ type Keys struct {
 	order     *keys.Order
 	firstRule map[keys.Producer]*Rule // for each producer that the field order knows
 
-	compacted   map[[16]byte]bool // by topic id
+	compacted   map[[16]byte]bool          // by topic id
+	met         map[[16]byte]chan struct{} // by topic id; see MeetTopic
 	logEnds     logEnds
 	paused      map[Partition]time.Time // see Pause
 	firstWrites firstwrite.Table
@@ -81,6 +82,7 @@ func New(cfg Config) (*Keys, error) {
 		order:     keys.NewOrder(),
 		firstRule: make(map[keys.Producer]*Rule),
 		compacted: make(map[[16]byte]bool),
+		met:       make(map[[16]byte]chan struct{}),
 		logEnds:   logEnds{current: make(map[topics.Partition]int64)},
 	}
 	k.marks.Min = minRecordKeys

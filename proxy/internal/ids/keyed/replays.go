@@ -26,20 +26,23 @@ const minRecordKeys = 50_000
 // Otherwise PrepareReplays reads them, if a shared store finds repeats in it.
 func (kb *Batch) ReadRecordKeys(k *Keys, got *records.Keyed, decoded *records.Batch) {
 	_, hadOld := k.withOld.Load(kb.TopicID)
-	if !hadOld && slices.ContainsFunc(got.Lacking, func(l records.Lacking) bool { return l.Tombstone }) {
+	hasOld := slices.ContainsFunc(got.Lacking, kb.isOld)
+	if hasOld && !hadOld {
 		k.withOld.Store(kb.TopicID, nil)
-		hadOld = true
 	}
-	if hadOld || kb.Compacted {
+	if hasOld || hadOld || kb.Compacted {
 		kb.setRecordKeys(kb.recordKeysOf(decoded, len(got.Records)), got.Lacking)
 	}
 }
 
+// isOld reports whether a record without an id deletes or replaces the value of its record key.
+func (kb *Batch) isOld(l records.Lacking) bool { return l.Tombstone || kb.ValuesAreOld }
+
 func (kb *Batch) setRecordKeys(rows []keys.Row, lacking []records.Lacking) {
 	kb.RecordKeys = rows
 	for _, l := range lacking {
-		rows[l.Record].Deletes = l.Tombstone
-		if !l.Tombstone {
+		rows[l.Record].Deletes = kb.isOld(l)
+		if !kb.isOld(l) {
 			rows[l.Record].Key = 0
 		}
 	}
@@ -68,7 +71,7 @@ func (k *Keys) PrepareReplays(ctx context.Context, all []*Batch) error {
 		if kb.hasRepeats { // another Oncegate may have written old records
 			kb.ensureRecordKeys(kb.Raw)
 		}
-		if kb.Compacted && kb.Rule.Precaution == "" {
+		if kb.precautionDepends() {
 			kb.checkedSince = k.store.checkedSince(ctx, kb)
 		}
 	}
@@ -124,10 +127,10 @@ func (kb *Batch) Overtaken() int {
 // Unchecked returns the batch that stands for raw, which has count of kb's records, and is written without a check. On a
 // compacted topic, or beside a tombstone, they count as old records.
 func (kb *Batch) Unchecked(raw []byte, count int) *Batch {
-	rest := &Batch{Origin: kb.Origin, Content: Content{Identity: kb.Identity, Records: make([]keys.Record, count)}}
+	rest := &Batch{Origin: kb.Origin, Content: Content{Identity: kb.Identity, Records: make([]keys.Record, count), ValuesAreOld: true}}
 	rest.Producer.ID = -1
 	for i := range count {
-		rest.WithoutID = append(rest.WithoutID, records.Lacking{Record: i, Tombstone: true})
+		rest.WithoutID = append(rest.WithoutID, records.Lacking{Record: i})
 	}
 	if kb.Compacted || slices.ContainsFunc(kb.WithoutID, func(l records.Lacking) bool { return l.Tombstone }) {
 		rest.ensureRecordKeys(raw)

@@ -138,23 +138,38 @@ func (m *memoryStore) stats() Stats {
 }
 
 func (m *memoryStore) checkedSince(_ context.Context, kb *Batch) int64 {
-	k, now := m.k, time.Now().UnixMilli()
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	m.k.mu.Lock()
+	defer m.k.mu.Unlock()
+	since, isRuled := m.wholeSince(kb)
+	switch {
+	case !isRuled:
+		return time.Now().UnixMilli()
+	case m.wasEmpty(kb.TopicID, since):
+		return 0
+	}
 	uncheckedAt, _ := m.uncheckedAt.Get(kb.TopicID)
-	all := k.Rules().all
+	return max(uncheckedAt, since)
+}
+
+// wholeSince returns the time since which the memory has all ids of a batch's rule. isRuled is false if the rule was removed.
+// The lock is held.
+func (m *memoryStore) wholeSince(kb *Batch) (since int64, isRuled bool) {
+	all := m.k.Rules().all
 	for i := range all {
 		if &all[i] == kb.Rule {
-			return max(uncheckedAt, k.shareOf(i).Whole())
+			return m.k.shareOf(i).Whole(), true
 		}
 	}
-	return now // the rule was removed
+	return 0, false
 }
 
 func (m *memoryStore) NoteUnchecked(topicID [16]byte) {
 	m.k.mu.Lock()
 	defer m.k.mu.Unlock()
 	m.uncheckedAt.Put(topicID, time.Now().UnixMilli())
+	if m.wasEmpty(topicID, 0) {
+		m.saveEmpty(topicID, 0)
+	}
 }
 
 func (m *memoryStore) registerTopic(topicID [16]byte, kb *Batch) {

@@ -216,8 +216,13 @@ func (s *sharedStore) beforeNewRules(now int64) {
 func (s *sharedStore) completeSince(now int64) int64 { return cmp.Or(s.server.Stats().Since, now) }
 
 func (s *sharedStore) checkedSince(ctx context.Context, kb *Batch) int64 {
+	return s.server.CheckedSince(ctx, s.enforced(kb))
+}
+
+// enforced names a batch's topic and rule for the server.
+func (s *sharedStore) enforced(kb *Batch) keystore.Enforced {
 	identity := xxhash.Sum64String(fmt.Sprintf("%s%s %s", kb.Rule.Name().Kind, kb.Rule.Name().Rest, kb.Rule.Deliveries))
-	return s.server.CheckedSince(ctx, keystore.Enforced{Topic: kb.TopicID, Identity: identity, Window: s.k.WindowOf(kb.Rule)})
+	return keystore.Enforced{Topic: kb.TopicID, Identity: identity, Window: s.k.WindowOf(kb.Rule)}
 }
 
 func (s *sharedStore) NoteUnchecked(topicID [16]byte) { s.server.NoteUnchecked(topicID) }

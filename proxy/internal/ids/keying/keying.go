@@ -44,7 +44,6 @@ type Config struct {
 	registry            registryFailures
 	unknownPolicies     sync.Map      // the ids of the topics whose cleanup.policy a broker has refused to tell
 	comparisons         sync.Map      // a *comparedSoFar for each comparison
-	valuesWithoutID     markSet       // recent records that have a record key and a value, but no id
 	acknowledgedBatches stats.Counted // of idempotent producers; see noteSequences
 	history             ruleHistory
 }

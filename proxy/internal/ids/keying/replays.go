@@ -2,12 +2,9 @@ package keying
 
 import (
 	"slices"
-	"sync"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/replay"
-	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
@@ -17,31 +14,14 @@ import (
 // A record without an id is stored each time that it is sent. Suppose that a later record with the same record key
 // is then skipped as a repeat. The record key would end with the wrong value, so such a repeat is stored again.
 
-// readRecordKeys finds the records of a batch that have no id but replace the value of their record key, and treats them
-// all as tombstones. On a compacted topic, that is any value. On other topics, it is only a value that is sent
-// again: the repeats after it are then part of the same retry. A value that is older than this process may have been
-// sent before, so it counts, too.
+// readRecordKeys reads the record keys of a batch, if they may matter. A value without an id is an old record only where
+// the last value counts, or may count. Elsewhere it is an event of its own, however often it comes.
 func (s *Step) readRecordKeys(kb *keyed.Batch, got *keyed.Reading, compacted bool) {
-	compacted = compacted || kb.Rule.Precaution == keyed.PrecautionOn
-	found := got.Keyed
-	found.Lacking = slices.Clone(found.Lacking)
-	var r identity.Record
-	started := s.cfg.Clock.At(0).UnixMilli()
-	for i := range found.Lacking {
-		l := &found.Lacking[i]
-		got.Batch.Record(l.Record, &r)
-		if l.Tombstone || r.Key == nil {
-			continue
-		}
-		if compacted {
-			l.Tombstone = true
-			continue
-		}
-		seenBefore := s.cfg.valuesWithoutID.checkAndAdd(found.Records[l.Record].Mark)
-		l.Tombstone = seenBefore || r.Timestamp < started
-	}
-	kb.Compacted = compacted && !kb.Identity.OnCompacted // with that option, no record key has two values
-	kb.ReadRecordKeys(s.cfg.Keys, &found, got.Batch)
+	lastValueCounts := compacted || kb.Rule.Precaution == keyed.PrecautionOn
+	_, mayBeCompacted := s.cfg.unknownPolicies.Load(kb.TopicID)
+	kb.ValuesAreOld = lastValueCounts || mayBeCompacted
+	kb.Compacted = lastValueCounts && !kb.Identity.OnCompacted // with that option, no record key has two values
+	kb.ReadRecordKeys(s.cfg.Keys, &got.Keyed, got.Batch)
 }
 
 // prepareReplays must come before markReplays, for jobs whose ids are looked up.
@@ -49,6 +29,7 @@ func (s *Step) prepareReplays(jobs ...*job) error {
 	var all []*keyed.Batch
 	for _, j := range jobs {
 		if j.kb.Rule != withoutIDs {
+			s.cfg.Keys.MeetTopic(j.ctx, j.kb, j.isTopicEmpty)
 			all = append(all, j.kb)
 		}
 	}
@@ -91,6 +72,9 @@ func (s *Step) noticeStoredAgain(kb *keyed.Batch, causes []replay.Cause) {
 		}
 		n := storedAgainNotices[cause]
 		n.Topic = kb.Topic
+		if _, mayBeCompacted := s.cfg.unknownPolicies.Load(kb.TopicID); mayBeCompacted && cause == replay.AfterTombstone {
+			n.Remedy += "; if the topic is not compacted, give the user that the brokers see DESCRIBE_CONFIGS on it, and restart Oncegate"
+		}
 		s.client.Notice(n)
 	}
 }
@@ -117,23 +101,4 @@ var storedAgainNotices = map[replay.Cause]notices.Notice{
 var storedAgainUnresolved = notices.Notice{
 	What:   "a retry is stored again, together with the later values of its record key, since the topic does not show whether its first attempt is stored",
 	Remedy: "give the user that the brokers see READ on the topic; on a compacted topic, make min.compaction.lag.ms longer than producers go on retrying",
-}
-
-// markSet remembers the newest records without an id by their marks (keys.Record.Mark). The zero value is empty.
-type markSet struct {
-	mu    sync.Mutex
-	marks recent.Map[uint64, struct{}]
-}
-
-// minMarks limits the memory of markSet to about 2 MiB.
-const minMarks = 50_000
-
-// checkAndAdd adds a mark, and reports whether it was known before.
-func (m *markSet) checkAndAdd(mark uint64) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.marks.Min = minMarks
-	seenBefore := m.marks.Has(mark)
-	m.marks.Put(mark, struct{}{})
-	return seenBefore
 }
