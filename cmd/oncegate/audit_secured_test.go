@@ -67,7 +67,7 @@ func TestAuditLogsIn(t *testing.T) {
 		"an unknown CA":               {k.settings("UPSTREAM_TLS_CA_FILE="), 2, "set UPSTREAM_TLS_CA_FILE"},
 		"a CA file without a CA":      {k.settings("UPSTREAM_TLS_CA_FILE=" + fileWith(t, "text")), 2, "UPSTREAM_TLS_CA_FILE"},
 		"no login":                    {k.settings()[:2], 2, "Kafka asks for a login"},
-		"neither a login, nor TLS on": {nil, 2, "UPSTREAM_TLS=on"},
+		"neither a login, nor TLS on": {nil, 2, "add --command-config with your client.properties, or set UPSTREAM_TLS=on"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			checkWith(t, c.settings...)

@@ -153,16 +153,25 @@ func (w *Writer) idOf(ctx context.Context, e *audit.Entry) (id *string, err erro
 			id = textOf(h.Value) // the last one counts
 		}
 	}
+	if len(w.parts) == 0 {
+		return id, nil
+	}
 	record := e.Record()
+	record.Timestamp = e.Timestamp
+	return w.textOfParts(ctx, &record)
+}
+
+// textOfParts returns what a record holds in the writer's parts, joined by +. It returns nil if one is missing.
+func (w *Writer) textOfParts(ctx context.Context, record *identity.Record) (*string, error) {
 	w.reader.Reset()
 	w.reader.Registry, w.reader.Topic = w.o.Registry, w.o.Topic
 	var texts []string
 	for _, part := range w.parts {
 		if part.kind == identity.KindTimestamp {
-			texts = append(texts, plain(timeOf(e.Timestamp)))
+			texts = append(texts, plain(timeOf(record.Timestamp)))
 			continue
 		}
-		value, lack, err := w.reader.Read(ctx, part.Identity, &record)
+		value, lack, err := w.reader.Read(ctx, part.Identity, record)
 		if err != nil || lack.Why != identity.Found {
 			return nil, err
 		}
@@ -171,7 +180,7 @@ func (w *Writer) idOf(ctx context.Context, e *audit.Entry) (id *string, err erro
 		}
 	}
 	if len(texts) == 0 {
-		return id, nil
+		return nil, nil
 	}
 	return new(strings.Join(texts, "+")), nil
 }

@@ -1,20 +1,24 @@
 package restore
 
 import (
+	"maps"
 	"math"
 	"slices"
 )
 
 // message is a letter, or a message of the topic.
 type message struct {
-	id        [2]uint64 // a digest; zero if it has none
-	content   uint64    // a digest of record key, value and headers
+	id      [2]uint64 // a digest; zero if it has none
+	content uint64    // a digest of record key, value and headers
+	// compared is a digest of its id under the topic's rule, and of the parts that the rule names with compare=. It is zero if
+	// there is no such rule, or if the message has no id or can't be compared.
+	compared  [2]uint64
 	recordKey string
 	timestamp int64
 	// at is where a message of the topic is. For a letter it is where its first copy was, if that is known.
 	at place
 	// ruleIDs are its ids under the rules that have skipped letters. They are set only if the topic
-	// is compacted. A letter has only the id under its own rule, which is also the id of its first
+	// is compacted, or only conflicts are put back. A letter has only the id under its own rule, which is also the id of its first
 	// copy.
 	ruleIDs [][2]uint64
 }
@@ -26,6 +30,8 @@ type place struct {
 }
 
 func (m message) hasID() bool { return m.id != [2]uint64{} }
+
+func (m message) isComparable() bool { return m.compared != [2]uint64{} }
 
 // isLater reports whether a letter was certainly sent after a stored message. If both have the same
 // timestamp, that is known only if the stored message is the letter's first copy.
@@ -42,6 +48,7 @@ const (
 	known
 	outdated
 	overtaken // it is known, and a message that was sent before it is put back
+	orphaned  // only conflicts are put back, and its original is not known to be in the topic
 )
 
 // chooser decides which letters are put back. Call expect for all letters, then stored for the
@@ -58,13 +65,15 @@ type chooser struct {
 	// byContent means that the id consists of record key and content. On a compacted topic, a letter
 	// with a known id may then be a return to an earlier value.
 	byContent bool
+	originals *originals // nil unless only conflicts are put back
 
-	isStored  map[[2]uint64]bool
-	hasFirst  map[[2]uint64]bool // by the rule's id
-	hasPlace  map[place]bool     // of the first copies
-	stayedOut map[[2]uint64]bool // the ids of the outdated letters
-	hasEqual  map[uint64]bool    // by content
-	rows      map[string]*row    // by record key, if the topic is compacted
+	isStored    map[[2]uint64]bool
+	hasFirst    map[[2]uint64]bool // by the rule's id
+	hasPlace    map[place]bool     // of the first copies
+	stayedOut   map[[2]uint64]bool // the ids of the outdated letters
+	hasEqual    map[uint64]bool    // by content
+	hasCompared map[[2]uint64]bool // see message.compared
+	rows        map[string]*row    // by record key, if the topic is compacted
 }
 
 // row is what a compacted topic holds for a record key.
@@ -75,15 +84,30 @@ type row struct {
 
 func newChooser(compacted, byContent bool) *chooser {
 	return &chooser{
-		compacted: compacted,
-		byContent: byContent,
-		isStored:  make(map[[2]uint64]bool),
-		hasFirst:  make(map[[2]uint64]bool),
-		hasPlace:  make(map[place]bool),
-		stayedOut: make(map[[2]uint64]bool),
-		hasEqual:  make(map[uint64]bool),
-		rows:      make(map[string]*row),
+		compacted:   compacted,
+		byContent:   byContent,
+		isStored:    make(map[[2]uint64]bool),
+		hasFirst:    make(map[[2]uint64]bool),
+		hasPlace:    make(map[place]bool),
+		stayedOut:   make(map[[2]uint64]bool),
+		hasEqual:    make(map[uint64]bool),
+		hasCompared: make(map[[2]uint64]bool),
+		rows:        make(map[string]*row),
 	}
+}
+
+// clone returns a chooser that will make the same choices.
+func (c *chooser) clone() *chooser {
+	twin := *c
+	twin.isStored = maps.Clone(c.isStored)
+	twin.stayedOut = maps.Clone(c.stayedOut)
+	twin.hasEqual = maps.Clone(c.hasEqual)
+	twin.hasCompared = maps.Clone(c.hasCompared)
+	twin.rows = make(map[string]*row, len(c.rows))
+	for key, r := range c.rows {
+		twin.rows[key] = new(*r)
+	}
+	return &twin
 }
 
 // expect registers a letter.
@@ -92,8 +116,13 @@ func (c *chooser) expect(m message) {
 		c.isStored[m.id] = false
 		c.hasEqual[m.content] = false
 	}
+	if m.isComparable() {
+		c.hasCompared[m.compared] = false
+	}
 	if c.compacted {
 		c.rows[m.recordKey] = &row{last: message{timestamp: math.MinInt64}}
+	}
+	if c.compacted || c.originals != nil {
 		c.hasPlace[m.at] = false
 	}
 	for _, id := range m.ruleIDs {
@@ -108,6 +137,12 @@ func (c *chooser) stored(m message) {
 	}
 	if _, expected := c.hasEqual[m.content]; expected {
 		c.hasEqual[m.content] = true
+	}
+	if _, expected := c.hasCompared[m.compared]; expected {
+		c.hasCompared[m.compared] = true
+	}
+	if c.originals != nil {
+		c.originals.stored(m)
 	}
 	for _, id := range m.ruleIDs {
 		if _, expected := c.hasFirst[id]; expected {
@@ -126,6 +161,8 @@ func (c *chooser) stored(m message) {
 func (c *chooser) choose(m message) choice {
 	r, isKnown := c.rows[m.recordKey], c.isStored[m.id]
 	switch {
+	case c.originals != nil && !isKnown && !(c.hasFirstCopy(m) && c.originals.keeps(m)):
+		return orphaned
 	case r == nil && isKnown:
 		return known
 	case r == nil:
@@ -145,6 +182,9 @@ func (c *chooser) choose(m message) choice {
 		c.isStored[m.id] = true
 		c.hasEqual[m.content] = true
 	}
+	if m.isComparable() {
+		c.hasCompared[m.compared] = true
+	}
 	return restored
 }
 
@@ -155,5 +195,7 @@ func (c *chooser) hasFirstCopy(m message) bool {
 	return hasID && (m.at.offset < 0 || c.hasPlace[m.at])
 }
 
-// differs reports whether the topic has no message that equals a letter.
-func (c *chooser) differs(m message) bool { return !c.hasEqual[m.content] }
+// differs reports whether the topic has no message that equals a letter, as a whole or by the rule's compare=.
+func (c *chooser) differs(m message) bool {
+	return !c.hasEqual[m.content] && !c.hasCompared[m.compared]
+}

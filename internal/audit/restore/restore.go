@@ -2,6 +2,9 @@
 //
 // The dead letters include true repeats, and copies of messages that are stored. Only an id can tell these from
 // the messages that a wrong rule has left out. So the topic is searched for the letters' ids first.
+//
+// If the rule is right, but a sender has given two messages the same id, the parts that the rule compares tell them apart.
+// The id and these parts together then serve as the id.
 package restore
 
 import (
@@ -10,6 +13,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"strings"
+	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/audit"
@@ -23,10 +27,21 @@ type Job struct {
 	Letters, Topic *audit.Topic
 	// By says what makes a message unique. If it is nil, every letter of the topic is put back.
 	By *records.Identity
+	// Rule is the identity of the topic's rule, if that is known and has compare=. Window is that rule's.
+	Rule   *records.Identity
+	Window time.Duration
+	// OnlyConflicts puts back the letters that differ from their originals under Rule, and no others. By must be Rule.
+	OnlyConflicts bool
+	// OnRepeats is called before anything is written, if By would put back letters that the rule takes for equal to another
+	// message. It may be nil.
+	OnRepeats func(count int)
+	// Show is called at the end for each conflict that is put back. It may be nil.
+	Show func(*Conflict) error
 	// Send writes messages to the topic, in their order.
 	Send func([]deadletter.Message) error
 
 	rules map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
+	seen  identity.PartSet             // the parts of Rule.Compare that a message has
 }
 
 // Result counts the messages of the dead-letter topic.
@@ -38,24 +53,37 @@ type Result struct {
 	Undecided int // those of Different that a rule with the job's own identity has left out
 	Overtaken int // those of Known that came after a letter which is put back for their record key, on a compacted topic
 	Outdated  int // the topic is compacted, and their record key may have a later message
+	Orphaned  int // only conflicts are put back, and the topic lacks their original, or the two can't be compared
+	Noted     int // those of Orphaned whose header says that they differ from their original
 	Misplaced int // they name a partition that the topic does not have
 	Foreign   int // they belong to other topics, or Oncegate has not written them
 
 	Deleted int64 // Kafka has deleted them from the dead-letter topic; they may have belonged to any topic
+
+	Unseen []string // the parts of the rule's compare= that no message has
 }
+
+// letters returns how many letters the topic has.
+func (r *Result) letters() int { return r.Restored + r.Known + r.Outdated + r.Orphaned + r.Misplaced }
 
 // sendBytes is about how much is written at once.
 const sendBytes = 4 << 20
 
 // Run does the job. After an error, the result says how much was done.
 func (j *Job) Run(ctx context.Context) (Result, error) {
-	c := newChooser(j.Topic.Compacted(), j.By != nil && j.By.OnlyKeyOrContent())
+	c := j.newChooser()
 	if j.By != nil {
 		if err := j.survey(ctx, c); err != nil {
 			return Result{}, err
 		}
 	}
+	if j.By != nil && !j.OnlyConflicts && j.OnRepeats != nil {
+		if err := j.warnOfRepeats(ctx, c.clone()); err != nil {
+			return Result{}, err
+		}
+	}
 	var done, current Result
+	var conflicts []*Conflict
 	var pending []deadletter.Message
 	size := 0
 	flush := func() error {
@@ -88,6 +116,15 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		case outdated:
 			current.Outdated++
 			return nil
+		case orphaned:
+			current.Orphaned++
+			if l.Differs {
+				current.Noted++
+			}
+			return nil
+		}
+		if j.OnlyConflicts && j.Show != nil {
+			conflicts = append(conflicts, newConflict(l, m))
 		}
 		current.Restored++
 		if j.By != nil && !m.hasID() {
@@ -104,14 +141,53 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	if err == nil {
 		err = flush()
 	}
-	if err == nil && done == (Result{Foreign: foreign}) {
+	if err == nil && done.letters() == 0 {
 		err = j.explainNoLetters(ctx, foreign)
+	}
+	if err == nil && j.OnlyConflicts {
+		done.Unseen, err = j.unseenParts()
+	}
+	if err == nil && len(conflicts) > 0 {
+		err = j.show(ctx, conflicts)
 	}
 	done.Deleted = j.Letters.Moved()
 	for _, r := range j.Letters.Ranges {
 		done.Deleted += r.LogStart
 	}
 	return done, err
+}
+
+func (j *Job) newChooser() *chooser {
+	c := newChooser(j.Topic.Compacted(), j.By != nil && j.By.OnlyKeyOrContent() && !j.OnlyConflicts)
+	if j.OnlyConflicts {
+		var whole []int32
+		for _, r := range j.Topic.Ranges {
+			if r.LogStart == 0 {
+				whole = append(whole, r.Partition)
+			}
+		}
+		c.originals = newOriginals(j.Topic.Compacted(), j.Window.Milliseconds(), whole)
+	}
+	return c
+}
+
+// warnOfRepeats calls OnRepeats if c would put back repeats.
+func (j *Job) warnOfRepeats(ctx context.Context, c *chooser) error {
+	count := 0
+	_, err := j.eachLetter(ctx, func(l *deadletter.Letter, m message) error {
+		isRepeat := !l.Differs // without the rule, only the letter knows
+		if m.isComparable() {
+			isRepeat = c.hasCompared[m.compared]
+		}
+		if j.hasPartition(l) && c.choose(m) == restored && isRepeat {
+			count++
+		}
+		return nil
+	})
+	if err == nil && count > 0 {
+		j.OnRepeats(count)
+	}
+	return err
 }
 
 // survey tells c which of the letters' ids and record keys the topic has.
@@ -134,6 +210,11 @@ func (j *Job) survey(ctx context.Context, c *chooser) error {
 	case withID == 0:
 		return ErrNoIDs
 	}
+	return j.eachStored(ctx, func(_ *audit.Entry, m message) { c.stored(m) })
+}
+
+// eachStored calls f for the committed messages of the topic.
+func (j *Job) eachStored(ctx context.Context, f func(*audit.Entry, message)) error {
 	for b, err := range j.Topic.Batches(ctx) {
 		if err != nil {
 			return err
@@ -158,7 +239,7 @@ func (j *Job) survey(ctx context.Context, c *chooser) error {
 			for _, ids := range byRule {
 				m.ruleIDs = append(m.ruleIDs, ids[i].Key)
 			}
-			c.stored(m)
+			f(&b.Entries[i], m)
 		}
 	}
 	return ctx.Err()
@@ -211,7 +292,7 @@ func (j *Job) hasPartition(l *deadletter.Letter) bool {
 
 // noteRule adds a letter's rule to those whose ids are read. They matter only on a compacted topic.
 func (j *Job) noteRule(rule string) {
-	if _, noted := j.rules[rule]; noted || j.By == nil || !j.Topic.Compacted() {
+	if _, noted := j.rules[rule]; noted || j.By == nil || j.OnlyConflicts || !j.Topic.Compacted() {
 		return
 	}
 	if j.rules == nil {
@@ -255,12 +336,18 @@ func (j *Job) read(ctx context.Context, all []identity.Record) ([]message, error
 	if j.By == nil {
 		return read, nil
 	}
+	for i, r := range all {
+		read[i] = message{content: contentOf(&r), recordKey: string(r.Key), timestamp: r.Timestamp}
+	}
+	if err := j.readCompared(ctx, all, read); err != nil || j.OnlyConflicts {
+		return read, err
+	}
 	got, err := records.Assemble(all).ReadKeys(ctx, j.By)
 	if err != nil {
 		return nil, err
 	}
-	for i, r := range all {
-		read[i] = message{id: got.Records[i].Key, content: contentOf(&r), recordKey: string(r.Key), timestamp: r.Timestamp}
+	for i := range read {
+		read[i].id = got.Records[i].Key
 	}
 	return read, nil
 }

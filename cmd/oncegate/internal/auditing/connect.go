@@ -183,5 +183,10 @@ func whyUnusable(ctx context.Context, dialer *upstream.Dialer, brokers []string,
 	if failed.Step == upstream.StepResolve || failed.Step == upstream.StepConnect {
 		return fmt.Errorf("none of %s can be reached: %w", strings.Join(brokers, ", "), failed)
 	}
+	if strings.Contains(failed.Advice, "UPSTREAM_TLS=on") { // whoever runs a tool has a client.properties, rather than the proxy's settings
+		advised := *failed
+		advised.Advice = "the port seems to need TLS: add --command-config with your client.properties, or set UPSTREAM_TLS=on"
+		return &advised
+	}
 	return failed
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/zap"
@@ -14,29 +15,43 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/export"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
 	"github.com/oncegate/oncegate/upstream"
 )
 
-const restoreUsage = `oncegate restore puts back the messages that a wrong rule has left out. It reads them from
-the topic that the rule names with dead-letter=, and writes them to their own partitions.
+const restoreUsage = `oncegate restore puts back messages that a rule has left out. It reads them from the topic
+that the rule names with dead-letter=, and writes them to their own partitions. It reads the
+topic's rule from IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE.
+
+If a sender has given two different messages the same id:
+
+  oncegate restore --topic payments --conflicts --dry-run
+  oncegate restore --topic payments --conflicts
+
+A conflict differs from the stored message in a part that the rule names with compare=. Each
+is put back once, and no repeat is. The dry run shows each beside the stored message.
+
+If the rule had a wrong identity, name the right one:
 
   oncegate restore --dead-letter left-out --topic orders --by json:event_id --dry-run
   oncegate restore --dead-letter left-out --topic orders --by json:event_id
 
---by is the identity of the repaired rule. A message is put back only if the topic has none
-with its id, so you can run the command again. Name Kafka's brokers, not an Oncegate. TLS and
-the login have the same settings as in the proxy.
+A message is then put back only if the topic has none with its id. You can run both commands
+again. Name Kafka's brokers, not an Oncegate. TLS and the login have the same settings as in
+the proxy.
 
 Exit code 0: done; 1: done, but some were not put back that may be missing: their partition is
-missing, they may be older than their record key's value in a compacted topic, or --by is the
-identity of the rule that left them out; 2: it could not run, or did not finish.
+missing, they may be older than their record key's value in a compacted topic, their original
+is gone, or --by is the identity of the rule that left them out; 2: it could not run, or did
+not finish.
 
 `
 
@@ -52,6 +67,8 @@ type restoreFlags struct {
 	deadLetter, topic string
 	by                *identity.Identity
 	all, dryRun       bool
+	conflicts         bool
+	rule              *topicRule // nil if the settings have none for the topic
 }
 
 // Restore puts messages from a dead-letter topic back.
@@ -64,7 +81,7 @@ func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "oncegate restore: %v\n'oncegate restore -h' lists the flags\n", err)
 		return restoreFailed
 	}
-	result, err := f.restore(ctx, stderr)
+	result, err := f.restore(ctx, stdout, stderr)
 	none, hasNone := errors.AsType[*restore.NoLetters](err)
 	switch {
 	case hasNone && !none.Mistake:
@@ -78,7 +95,7 @@ func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	f.printDoubts(stdout, result)
 	f.printCounts(stdout, result)
-	if result.Outdated+result.Undecided+result.Misplaced > 0 {
+	if result.Outdated+result.Undecided+result.Orphaned+result.Misplaced > 0 {
 		return restoreUnsure
 	}
 	return restoreDone
@@ -89,14 +106,15 @@ func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
 	set := flag.NewFlagSet("oncegate restore", flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are returned
 	f.cluster.AddTo(set, "")
-	set.StringVar(&f.deadLetter, "dead-letter", "", "the `topic` that the rule names with dead-letter=")
+	set.StringVar(&f.deadLetter, "dead-letter", "", "the `topic` that the rule names with dead-letter=; default: that of the topic's rule")
 	set.StringVar(&f.topic, "topic", "", "the `topic` whose messages are put back")
 	set.Func("by", "the `identity` that really makes a message unique, as in a rule, such as header:NAME or json:PATH", func(text string) (err error) {
 		f.by, err = identity.Parse(input.Trim(text))
 		return err
 	})
+	set.BoolVar(&f.conflicts, "conflicts", false, "instead of --by: put back the messages that differ from the stored one with their id, as the rule's compare= says")
 	set.BoolVar(&f.all, "all", false, "instead of --by: put back every dead letter of the topic, also repeats and outdated values")
-	set.BoolVar(&f.dryRun, "dry-run", false, "only count; write nothing")
+	set.BoolVar(&f.dryRun, "dry-run", false, "write nothing; only count, and with --conflicts show the messages")
 	if err := input.ParseFlags(set, args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			fmt.Fprint(stderr, restoreUsage)
@@ -109,32 +127,42 @@ func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
 	switch {
 	case set.NArg() > 0:
 		return nil, setup.RefuseExtraArguments(set)
-	case f.deadLetter == "":
-		return nil, errors.New("--dead-letter is missing")
 	case f.topic == "":
 		return nil, errors.New("--topic is missing")
-	case f.topic == f.deadLetter:
-		return nil, errors.New("--topic and --dead-letter name the same topic")
-	case f.by == nil && !f.all:
-		return nil, errors.New("--by is missing: the identity of the repaired rule; if the messages have no id, use --all")
 	case f.by != nil && f.all:
 		return nil, errors.New("--by and --all exclude each other")
+	case f.conflicts && (f.by != nil || f.all):
+		return nil, errors.New("--conflicts excludes --by and --all")
+	}
+	if err := f.readRule(stderr); err != nil {
+		return nil, err
+	}
+	switch {
+	case f.deadLetter == "":
+		return nil, errors.New("--dead-letter is missing")
+	case f.topic == f.deadLetter:
+		return nil, errors.New("--topic and --dead-letter name the same topic")
+	case f.by == nil && !f.all && !f.conflicts:
+		return nil, errors.New("--by is missing: the identity of the repaired rule; for different messages with the same id, use --conflicts; if the messages have no id, use --all")
 	}
 	return f, nil
 }
 
-func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none restore.Result, err error) {
+func (f *restoreFlags) restore(ctx context.Context, stdout, stderr io.Writer) (none restore.Result, err error) {
 	up, err := f.connection(stderr)
 	if err != nil {
 		return none, err
 	}
-	job := restore.Job{Send: sendNothing}
-	job.By, err = f.identity()
+	registry, err := f.registry()
 	if err != nil {
 		return none, err
 	}
-	if job.By != nil && job.By.Registry != nil {
-		defer job.By.Registry.Close()
+	if registry != nil {
+		defer registry.Close()
+	}
+	job, err := f.job(ctx, registry, stdout, stderr)
+	if err != nil {
+		return none, err
 	}
 	client, err := connect(ctx, up)
 	if err != nil {
@@ -162,13 +190,16 @@ func (f *restoreFlags) restore(ctx context.Context, stderr io.Writer) (none rest
 		job.Send = producer.Send
 	}
 	result, err := job.Run(ctx)
-	if errors.Is(err, restore.ErrNoIDs) {
+	switch {
+	case errors.Is(err, restore.ErrNoIDs) && f.conflicts:
+		err = fmt.Errorf("the rule has the identity %s, but %w, so nothing was put back; correct the rule", f.rule.identity, err)
+	case errors.Is(err, restore.ErrNoIDs):
 		err = fmt.Errorf("--by %s: %w, so nothing was put back; correct it, or use --all", f.by, err)
 	}
 	if err != nil || f.dryRun || result.Restored == 0 || !leadsToOncegate(ctx, up) {
 		return result, err
 	}
-	return verifyRestored(ctx, client, &job, result)
+	return verifyRestored(ctx, client, job, result)
 }
 
 func sendNothing([]deadletter.Message) error { return nil }
@@ -198,7 +229,7 @@ func verifyRestored(ctx context.Context, client *kgo.Client, job *restore.Job, r
 	}
 	missing := result.Restored - int(endsOf(after)-endsOf(job.Topic))
 	if job.By != nil {
-		job.Topic, job.Send = after, sendNothing
+		job.Topic, job.Send, job.OnRepeats = after, sendNothing, nil
 		again, err := job.Run(ctx)
 		if err != nil {
 			return result, err
@@ -232,23 +263,58 @@ func (f *restoreFlags) connection(stderr io.Writer) (upstream.Config, error) {
 	return up, up.Check()
 }
 
-// identity returns how ids are read. It returns nil with --all.
-func (f *restoreFlags) identity() (id *records.Identity, err error) {
-	if f.by == nil {
+// registry returns the Schema Registry if the job reads Avro, and otherwise nil.
+func (f *restoreFlags) registry() (*identity.Registry, error) {
+	byNeeds := f.by != nil && f.by.NeedsRegistry()
+	if !byNeeds && (f.all || !f.rule.needsRegistry()) {
 		return nil, nil
 	}
-	id = &records.Identity{By: records.ByParts, Parts: f.by.String(), Topic: f.topic}
+	registry, err := setup.RegistryFromEnv(os.Environ(), zap.NewNop())
+	if err == nil && registry == nil { // a rule that needs one is not read without it
+		err = fmt.Errorf("--by %s needs SCHEMA_REGISTRY_URL, the address of the Schema Registry", f.by)
+	}
+	return registry, err
+}
+
+// job returns the job, without its topics. It writes nothing yet.
+func (f *restoreFlags) job(ctx context.Context, registry *identity.Registry, stdout, stderr io.Writer) (*restore.Job, error) {
+	job := &restore.Job{Send: sendNothing, OnlyConflicts: f.conflicts}
+	if f.all {
+		return job, nil
+	}
+	id := records.Identity{By: records.ByParts, Topic: f.topic, Registry: registry}
 	if err := id.Deliveries.UnmarshalText([]byte(input.Unquote(os.Getenv("IDEMPOTENCY_DELIVERY_HEADERS")))); err != nil {
 		return nil, fmt.Errorf("IDEMPOTENCY_DELIVERY_HEADERS: %w", err)
 	}
-	if !f.by.NeedsRegistry() {
-		return id, nil
+	if f.rule.compares() {
+		job.Rule, job.Window = new(id), f.rule.window
+		job.Rule.Parts, job.Rule.Compare = f.rule.identity.String(), f.rule.compare.String()
 	}
-	id.Registry, err = setup.RegistryFromEnv(os.Environ(), zap.NewNop())
-	if err == nil && id.Registry == nil {
-		err = fmt.Errorf("--by %s needs SCHEMA_REGISTRY_URL, the address of the Schema Registry", f.by)
+	if !f.conflicts {
+		id.Parts = f.by.String()
+		job.By = &id
+		job.OnRepeats = func(count int) { f.warnOfRepeats(stderr, count) }
+		return job, nil
 	}
-	return id, err
+	job.By = job.Rule
+	if f.dryRun {
+		out := export.Conflicts{Out: stdout, Topic: f.topic, Identity: f.rule.identity, Compare: f.rule.compare, Registry: registry}
+		job.Show = func(c *restore.Conflict) error { return out.Print(ctx, &c.Skipped, &c.Stored, c.StoredAt) }
+	}
+	return job, nil
+}
+
+func (f *restoreFlags) warnOfRepeats(stderr io.Writer, count int) {
+	fmt.Fprintf(stderr, "oncegate restore: warning: --by %s puts back %d messages that the rule has found equal to another one. "+
+		"If they are repeats, they are then stored twice. To put back only messages that differ, %s.\n", f.by, count, f.conflictsAdvice())
+}
+
+// conflictsAdvice says how to put back only the conflicts.
+func (f *restoreFlags) conflictsAdvice() string {
+	if f.rule.compares() {
+		return "use --conflicts instead of --by"
+	}
+	return "set IDEMPOTENCY_KEYS to the rule, with compare= and the parts that must be equal, and use --conflicts instead of --by"
 }
 
 // printDoubts prints why messages may still be missing.
@@ -259,7 +325,13 @@ func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 		}
 	}
 	doubt(int64(r.Undecided), "dead letters differ from the stored message with their id, and --by %s is the identity of the rule that left them out. "+
-		"Unless they are repeats, name the id that tells them apart; 'oncegate audit --topic %s --suggest' looks for one", f.by, f.topic)
+		"If their senders have used an id twice, %s. If the rule is wrong, name the right id; 'oncegate audit --topic %s --suggest' looks for one",
+		f.by, f.conflictsAdvice(), f.topic)
+	doubt(int64(r.Orphaned), "dead letters stay out, since the topic may no longer have their original, or the two can't be compared. "+
+		"The header oncegate-left-out-differs is true in %d of them; compare those yourself. If the rule had another identity then, use --by", r.Noted)
+	if len(r.Unseen) > 0 {
+		fmt.Fprintf(stdout, "No message has %s, so no conflict shows there. If the name is wrong, correct compare=.\n", printable.Text(strings.Join(r.Unseen, " or ")))
+	}
 	doubt(int64(r.Different-r.Undecided), "dead letters differ from the stored message with their id. If they are repeats with a change, such as a new time, all is well; otherwise --by %s is not their id", f.by)
 	doubt(int64(r.Outdated), "dead letters stay out, since the compacted topic may have newer values; compare them yourself")
 	doubt(r.Deleted, "messages of %s were deleted by Kafka, and can't be put back", f.deadLetter)
@@ -277,9 +349,14 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 		}
 	}
 	line("of these without an id, which another run would put back again", r.WithoutID)
-	line("skipped, since their id is stored", r.Known)
+	if f.conflicts {
+		line("skipped, since they equal a message with their id", r.Known)
+	} else {
+		line("skipped, since their id is stored", r.Known)
+	}
 	line("of these sent after a restored message with their record key (if they were part of a replay, check that key)", r.Overtaken)
 	line("skipped, since the topic is compacted and their record key may have a later message", r.Outdated)
+	line("skipped, since their original may be gone", r.Orphaned)
 	line("skipped, since "+f.topic+" does not have their partition", r.Misplaced)
 	line("other messages in "+f.deadLetter, r.Foreign)
 }

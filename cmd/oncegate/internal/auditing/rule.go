@@ -1,0 +1,87 @@
+package auditing
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+)
+
+// This file reads the rule of the topic that oncegate restore writes to.
+
+// topicRule is what restore needs of a rule. A nil one stands for none.
+type topicRule struct {
+	identity   *identity.Identity
+	compare    *identity.Identity // nil if the rule has no compare=
+	window     time.Duration
+	deadLetter string
+}
+
+func (r *topicRule) compares() bool { return r != nil && r.compare != nil }
+
+func (r *topicRule) needsRegistry() bool {
+	return r.compares() && (r.identity.NeedsRegistry() || r.compare.NeedsRegistry())
+}
+
+// readRule reads the topic's rule, and takes the dead-letter topic from it unless a flag names one. Only --conflicts can't
+// do without the rule.
+func (f *restoreFlags) readRule(stderr io.Writer) (err error) {
+	f.rule, err = ruleOf(f.topic, os.Environ())
+	switch {
+	case err != nil && f.conflicts:
+		return err
+	case err != nil:
+		fmt.Fprintf(stderr, "oncegate restore: the topic's rule is not used: %v\n", err)
+	case f.conflicts && f.rule == nil:
+		return fmt.Errorf("--conflicts needs the rule for %s: set IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE as Oncegate has it", f.topic)
+	case f.conflicts && !f.rule.compares():
+		return fmt.Errorf("--conflicts needs compare= in the rule for %s, or each repeat with a new time would be put back: "+
+			"name the parts that must be equal, as in compare=json:amount+json:account", f.topic)
+	case f.rule != nil:
+		f.deadLetter = cmp.Or(f.deadLetter, f.rule.deadLetter)
+	}
+	return nil
+}
+
+// ruleOf returns the rule that applies to a topic, or nil. Errors in settings that rules don't depend on are ignored.
+func ruleOf(topic string, environ []string) (*topicRule, error) {
+	environ = slices.DeleteFunc(environ, func(variable string) bool { return !isForRules(variable) })
+	hasRules := slices.ContainsFunc(environ, func(variable string) bool { return strings.HasPrefix(variable, "IDEMPOTENCY_KEYS") })
+	if !hasRules {
+		return nil, nil
+	}
+	cfg, _, err := config.Load(append(environ, "UPSTREAM_BROKERS=unused:9092")) // no settings are valid without brokers
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(cfg.IdempotencyKeys, func(r config.KeyRule) bool { return r.Topics.Has(topic) })
+	if i < 0 {
+		return nil, nil
+	}
+	r := cfg.IdempotencyKeys[i]
+	rule := &topicRule{window: cmp.Or(r.Window, cfg.IdempotencyWindow), deadLetter: r.DeadLetter}
+	rule.identity, err = identity.Parse(r.Identity())
+	if err == nil && r.Compare != "" {
+		rule.compare, err = identity.Parse(r.Compare)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the rule for %s: %w", r.Topics, err)
+	}
+	return rule, nil
+}
+
+// isForRules reports whether NAME=value has rules, or a setting that they depend on.
+func isForRules(variable string) bool {
+	switch name, _, _ := strings.Cut(variable, "="); name {
+	case "IDEMPOTENCY_KEYS", "IDEMPOTENCY_KEYS_FILE", "IDEMPOTENCY_WINDOW":
+		return true
+	default:
+		return strings.HasPrefix(name, "SCHEMA_REGISTRY_")
+	}
+}
