@@ -160,15 +160,17 @@ func checkStore(ctx context.Context, cfg *config.Config, report *check.Report) {
 	if err != nil && usesStore(cfg) { // fileFaults has reported it
 		return
 	}
+	var memory keystore.Memory
 	if err == nil {
 		shared.OnWarning = func(text string) { report.Note(text, "") }
-		_, err = keystore.Probe(ctx, shared)
+		memory, err = keystore.Probe(ctx, shared)
 	}
 	const remedy = "check IDEMPOTENCY_STORE, and the settings for its login and TLS; it must be Redis 7 or newer, and allow GET, SET, DEL, EVAL and INFO"
 	report.Store = check.No
 	switch {
 	case err == nil:
 		report.Store = check.Yes
+		report.StoreRoom(memory.Used, memory.Limit)
 	case usesStore(cfg):
 		report.Problem(fmt.Sprintf("IDEMPOTENCY_STORE at %s: %v", strings.Join(shared.Addresses, ", "), err), remedy)
 	default:

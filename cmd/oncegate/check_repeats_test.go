@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // twice has 99 ids, each in two records an hour apart. second changes the later one.
@@ -73,7 +74,12 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 		{"customers json:customer enforce", false, loses},
 		{"customers json:customer observe", true, loses},
 		{"customers json:customer enforce conflict=drop", true, loses},
-		{"customers json:customer enforce dead-letter=kept", true, "they go to kept"},
+		{"customers json:customer enforce dead-letter=kept", false, loses},
+		{"customers json:customer enforce dead-letter=kept conflict=drop", true, "they go to kept"},
+		{"customers json:customer observe dead-letter=kept", true, loses},
+		{"typed json:id enforce dead-letter=kept", true, "they go to kept"},
+		{"account json:id enforce compare=json:cents dead-letter=kept", false, "differ in json:cents"},
+		{"retimed json:id enforce dead-letter=kept", true, ""},
 		{"customers json:customer enforce conflict=reject", false, "conflict=reject refuses 178 of"},
 		{"customers json:id enforce", true, ""},
 		{"one json:id enforce", false, "leave out 1 of the newest 198 records of one: they have the json:id of an earlier one, but differ in json:cents"},
@@ -163,4 +169,26 @@ func TestCheckSaysWhyDeadLettersCannotWork(t *testing.T) {
 
 	embedded(t, kfake.EnableSASL())
 	expect("enforce dead-letter=payments", false, "no user of its own to write dead letters with")
+}
+
+// Oncegate's user has the rights that it needs, and no READ on the dead-letter topic.
+func TestCheckHasNoWarningForARightSetup(t *testing.T) {
+	allow := func(topic string, operations ...kmsg.ACLOperation) (all []kfake.ACL) {
+		for _, op := range operations {
+			all = append(all, kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: topic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: op, Allow: true})
+		}
+		return all
+	}
+	rights := slices.Concat(
+		allow("orders", kmsg.ACLOperationWrite, kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs),
+		allow("payments", kmsg.ACLOperationWrite, kmsg.ACLOperationDescribeConfigs),
+	)
+	embedded(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "secret"), kfake.User("PLAIN", "gate", "secret", rights...))
+	const warning = "may write to payments, but not read"
+	for options, wantsWarning := range map[string]bool{"": true, " dead-letter=payments": false} {
+		checkWith(t, "UPSTREAM_SASL_MECHANISM=PLAIN", "UPSTREAM_SASL_USER=gate", "UPSTREAM_SASL_PASSWORD=secret", "IDEMPOTENCY_KEYS=orders json:id enforce"+options)
+		if r := checkJSON(t); !r.Ready || strings.Contains(faultsOf(r), warning) != wantsWarning {
+			t.Errorf("options %q:\n%s", options, &r)
+		}
+	}
 }

@@ -49,6 +49,12 @@ func (p *Plan) deadLetterTopics() (names []string) {
 	return slices.Compact(names)
 }
 
+// isDeadLetterTopic reports whether a rule names a topic with dead-letter=. A second copy of a letter does no harm, so
+// Oncegate needs no right to read there.
+func (p *Plan) isDeadLetterTopic(name string) bool {
+	return slices.ContainsFunc(p.Rules, func(r Rule) bool { return r.DeadLetter == name })
+}
+
 // sourcesOf returns some of the topics whose rules have this dead-letter topic.
 func (c *checker) sourcesOf(deadLetter string) (names []string) {
 	for _, t := range c.topics {

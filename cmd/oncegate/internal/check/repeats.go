@@ -42,12 +42,12 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	}
 	text := "enforce would leave out " + count(different) + ": they " + same
 	switch {
-	case different > 0 && rule.DeadLetter != "":
+	case different > 0 && rule.DeadLetter != "" && (rule.DropConflicts || different == s.otherHeaders):
 		c.Note(text, "if they are messages of their own, correct the rule; until then, they go to "+rule.DeadLetter)
 	case different > 0 && rule.DropConflicts:
 		c.Note(text, "conflict=drop says that they are repeats; if they are messages of their own, they are lost")
-	case different > 0 && rule.Enforce:
-		c.Problem(text, "correct the rule, or keep such records with dead-letter=TOPIC; "+findID+". If they are repeats, "+accept)
+	case different > 0 && rule.Enforce: // a dead-letter topic would keep them, but no consumer would see them
+		c.Problem(text, "if they are messages of their own, correct the rule; "+findID+". If they are repeats, "+accept)
 	case different > 0:
 		c.Note(text, "unless they are repeats, correct the rule before you enforce it; "+findID)
 	case retimed > 0 && s.otherContent > 0 && rule.DeadLetter == "" && !rule.DropConflicts:

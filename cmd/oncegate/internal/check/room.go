@@ -87,6 +87,27 @@ func (c *checker) checkRoom(ctx context.Context, all []topic, room Room) []*Esti
 	return estimates
 }
 
+// StoreRoom warns if the shared store will be full, or nearly is. used and limit are its memory in bytes; a limit of 0 is none.
+// It must be called after Kafka, which estimates the number of ids.
+func (r *Report) StoreRoom(used, limit int64) {
+	needed := 0.0
+	for _, rule := range r.Rules {
+		if e := rule.Estimate; e != nil && e.shared {
+			needed += float64(e.Keys) * sizing.InRedis
+		}
+	}
+	const effect = "; when it is full, writes under an enforced rule stop"
+	remedy := fmt.Sprintf("raise its maxmemory to at least %s, or shorten the rules' windows", sizing.Bytes(max(needed, float64(used))/sizing.NearlyFull))
+	switch room := sizing.NearlyFull * float64(limit); {
+	case limit == 0:
+	case needed > room:
+		r.warnOfUnseen(fmt.Sprintf("at the topics' present rates, the ids will take about %s in the shared store, whose maxmemory is %s%s",
+			sizing.Bytes(needed), sizing.Bytes(float64(limit)), effect), remedy)
+	case float64(used) >= room:
+		r.warnOfUnseen(fmt.Sprintf("the shared store uses %d%% of its maxmemory%s", 100*used/limit, effect), remedy)
+	}
+}
+
 func (p *Plan) windowOf(rule int) time.Duration { return cmp.Or(p.Rules[rule].Window, p.Window) }
 
 // minRateSpan is the shortest time from which a rate is computed. A few messages in a new topic say

@@ -151,6 +151,7 @@ func (c *checker) describeTopicConfigs(ctx context.Context, conn net.Conn, all [
 // checkRights counts what Oncegate's user may do, if Kafka reports that.
 func (c *checker) checkRights(all []topic) {
 	topics := &Topics{Seen: len(all), WriteOnly: []string{}}
+	var lackingRead []string
 	for _, t := range all {
 		if t.rights < 0 {
 			return
@@ -163,6 +164,9 @@ func (c *checker) checkRights(all []topic) {
 			if t.lacks(read) {
 				topics.WriteOnly = append(topics.WriteOnly, t.name)
 			}
+			if t.lacks(read) && !c.plan.isDeadLetterTopic(t.name) {
+				lackingRead = append(lackingRead, t.name)
+			}
 		}
 	}
 	c.Cluster.Topics = topics
@@ -173,7 +177,7 @@ func (c *checker) checkRights(all []topic) {
 	case topics.MayWrite == 0:
 		c.Problem("Oncegate's user may not write to any topic", "give it WRITE and READ on the topics that clients write to")
 	default:
-		reportTopics(topics.WriteOnly, c.Note, "Oncegate's user may write to %s, but not read: if an answer gets lost, a retry may be stored twice",
+		reportTopics(lackingRead, c.Note, "Oncegate's user may write to %s, but not read: if an answer gets lost, a retry may be stored twice",
 			"give it READ on the topics that clients write to")
 	}
 }
@@ -185,6 +189,7 @@ func (c *checker) checkCompaction(all []topic) {
 	for _, t := range all {
 		switch {
 		case !c.plan.Stamp || c.Cluster.ProducerIDs == No || t.lacks(write) || !t.lacks(describeConfigs):
+		case c.plan.isDeadLetterTopic(t.name):
 		case t.lacks(read):
 			noReadNoDescribe = append(noReadNoDescribe, t.name)
 		default:

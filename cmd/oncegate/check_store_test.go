@@ -1,0 +1,35 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/oncegate/oncegate/test/redis"
+)
+
+// 600 messages in a new topic count as ten a second. A day of their ids takes 147 MB.
+func TestCheckWarnsOfAStoreThatWillBeFull(t *testing.T) {
+	k, _ := embedded(t)
+	fill(t, k, "orders", 600, order)
+	server := redis.Start(t, "--appendonly", "yes")
+	for _, c := range []struct{ maxmemory, options, begins, says string }{
+		{"0", "enforce", "Ready", ""},
+		{"200mb", "enforce", "Ready", ""},
+		{"100mb", "enforce", "Not confirmed", "about 147 MB in the shared store, whose maxmemory is 105 MB"},
+		{"100mb", "enforce window=1h", "Ready", ""},
+		{"100mb", "observe", "Ready", ""},
+		{"10mb", "enforce window=1m", "Not confirmed", "% of its maxmemory"},
+	} {
+		if c.maxmemory == "10mb" {
+			for _, name := range "abcdefghijklmnopqrstuvwxyzABC" {
+				server.Do(t, "set", string(name), strings.Repeat("x", 250_000))
+			}
+		}
+		server.Do(t, "config", "set", "maxmemory", c.maxmemory)
+		checkWith(t, "IDEMPOTENCY_KEYS=orders json:meta.eventId "+c.options, "IDEMPOTENCY_STORE=redis://"+server.Addr)
+		r := checkJSON(t)
+		if !strings.HasPrefix(r.String(), c.begins) || !strings.Contains(faultsOf(r), c.says) || c.says == "" && strings.Contains(faultsOf(r), "maxmemory") {
+			t.Errorf("%+v:\n%s", c, &r)
+		}
+	}
+}
