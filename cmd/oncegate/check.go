@@ -23,7 +23,8 @@ import (
 
 const checkUsage = `oncegate check asks a running Oncegate whether it is ready. It also prints what keeps
 producers from writing, such as a broker or a store that is down. That changes the exit
-code only with --strict: use it after an upgrade, and not for probes.
+code only with --strict, which also fails for a misspelt setting for ids, retries or
+state. Use it after an upgrade, and not for probes.
 
 With --live, it only asks whether Oncegate listens. With --startup, it is enough that
 Oncegate was ready at an earlier --startup check, even before a restart with the same

@@ -92,7 +92,7 @@ func TestEachRuleIsLogged(t *testing.T) {
 	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, zap.New(core))
 	for i, want := range []string{
 		"map[missing:reject rule:a json:id enforce window=7d missing=reject window:7d]",
-		"map[conflict:drop missing:store rule:b header:id observe conflict=drop window:1d]",
+		"map[conflict:drop missing:store rule:b header:id observe window:1d]",
 	} {
 		if got := fmt.Sprint(logs.All()[i].ContextMap()); got != want {
 			t.Errorf("%s, want %s", got, want)

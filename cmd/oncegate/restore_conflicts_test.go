@@ -87,6 +87,11 @@ func TestRestoreConflicts(t *testing.T) {
 		}
 	}
 
+	// The rule comes from a file, unless IDEMPOTENCY_KEYS has one.
+	t.Setenv("IDEMPOTENCY_KEYS_FILE", fileWith(t, withoutCompare))
+	restoreStep{"", "--conflicts", 2, 21, []string{"needs compare="}}.run(t, broker)
+	restoreStep{paymentsRule, "--conflicts", 0, 21, nil}.run(t, broker)
+
 	// Kafka deletes the originals. The true repeat of pay-7 differs from the only message that still has its id.
 	deleteUpTo(t, broker, 20)
 	restoreStep{paymentsRule, "--conflicts", 1, 1, []string{"20 dead letters stay out", "is true in 0 of them", "put back into payments: 0\n"}}.run(t, broker)

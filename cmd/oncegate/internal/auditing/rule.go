@@ -32,7 +32,7 @@ func (r *topicRule) needsRegistry() bool {
 // readRule reads the topic's rule, and takes the dead-letter topic from it unless a flag names one. Only --conflicts can't
 // do without the rule.
 func (f *restoreFlags) readRule(stderr io.Writer) (err error) {
-	f.rule, err = ruleOf(f.topic, os.Environ())
+	f.rule, err = ruleOf(f.topic)
 	switch {
 	case err != nil && f.conflicts:
 		return err
@@ -50,12 +50,15 @@ func (f *restoreFlags) readRule(stderr io.Writer) (err error) {
 }
 
 // ruleOf returns the rule that applies to a topic, or nil. Errors in settings that rules don't depend on are ignored.
-func ruleOf(topic string, environ []string) (*topicRule, error) {
-	environ = slices.DeleteFunc(environ, func(variable string) bool { return !isForRules(variable) })
-	hasRules := slices.ContainsFunc(environ, func(variable string) bool { return strings.HasPrefix(variable, "IDEMPOTENCY_KEYS") })
-	if !hasRules {
+func ruleOf(topic string) (*topicRule, error) {
+	// The status page prints its command with IDEMPOTENCY_KEYS before it. That must also work where the file is named.
+	hasRules, hasFile := os.Getenv("IDEMPOTENCY_KEYS") != "", os.Getenv("IDEMPOTENCY_KEYS_FILE") != ""
+	if !hasRules && !hasFile {
 		return nil, nil
 	}
+	environ := slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		return !isForRules(variable) || hasRules && strings.HasPrefix(variable, "IDEMPOTENCY_KEYS_FILE=")
+	})
 	cfg, _, err := config.Load(append(environ, "UPSTREAM_BROKERS=unused:9092")) // no settings are valid without brokers
 	if err != nil {
 		return nil, err

@@ -184,7 +184,7 @@ func (rep *reporter) countRefilled(kb *keyed.Batch, records uint64, foundFull bo
 	switch {
 	case kb.Verdict.Claim.Slot == kb.NewSlot:
 	case foundFull && kb.Producer.ID < 0:
-		rep.client.CountStopped(&rep.client.Counts().ByID, records)
+		rep.client.Counts().Refilled.Add(rep.client.CountStopped(&rep.client.Counts().ByID, records))
 	default:
 		rep.client.Counts().Unsure.Add(records)
 	}
