@@ -27,7 +27,7 @@ var allowed = map[string]string{
 	"cmd/oncegate/internal/inject":        "certs config limit origin",
 	"cmd/oncegate/internal/limit":         "",
 	"cmd/oncegate/internal/redirect":      "",
-	"cmd/oncegate/internal/telemetry":     "cold conflicts counts dedup identity keyed limit match proxy records stats upstream",
+	"cmd/oncegate/internal/telemetry":     "cold config conflicts counts dedup identity keyed limit match proxy records sizing stats upstream",
 	"cmd/oncegate/internal/ui":            "",
 	"dedup":                               "",
 	"dedup/cold":                          "dedup",

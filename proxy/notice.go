@@ -3,6 +3,7 @@ package proxy
 import (
 	"time"
 
+	"github.com/oncegate/oncegate/internal/ids/sizing"
 	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
@@ -95,6 +96,12 @@ func (p *Proxy) noticeLosses() {
 		What:   "STATE_DIR lacks some of what Oncegate knows, so a restart can cause duplicates",
 		Remedy: "make sure that STATE_DIR has room and can be written",
 	})
+	if keys.StoreFill >= sizing.NearlyFull {
+		p.common.Notices.Say(p.log, notices.Notice{
+			What:   "the shared store is nearly full; when it is full, writes under an enforced rule stop",
+			Remedy: "raise its maxmemory, or shorten the rules' windows; 'oncegate check kafka' estimates what the ids need",
+		})
+	}
 	if p.cfg.Dialer.Emulates() {
 		p.common.Notices.Say(p.log, notices.Notice{
 			What:   "Kafka has no idempotence, so Oncegate checks sequence numbers itself; in rare cases, a retry is stored twice",

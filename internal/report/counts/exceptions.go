@@ -82,7 +82,7 @@ var Exceptions = [...]Words{
 	},
 	UnknownOffset: {
 		Name:   "unknown_offset",
-		What:   "a client sent messages again, and their acknowledgement has the offset -1; they are stored once, but its library may report wrong offsets",
+		What:   "a client sent messages again, and their acknowledgement has the offset -1; its library may report wrong offsets",
 		Remedy: "don't rely on the offset of a message that was sent again",
 		Mild:   true,
 	},

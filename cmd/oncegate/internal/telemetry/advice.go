@@ -22,7 +22,7 @@ func (s *status) advise(one *sign) {
 	}
 	if one.isPast {
 		if one.level == MayBeLost {
-			one.remedy = "if they were messages of their own, put them back from the rule's dead-letter topic with 'oncegate restore'; without one, send them again"
+			one.remedy = "if they were messages of their own, put them back from the rule's dead-letter topic: with the command under the rule, or with 'oncegate restore --conflicts'. Without such a topic, send them again"
 		}
 		return
 	}
@@ -57,9 +57,12 @@ func (s *status) advise(one *sign) {
 	case accepting != nil && slices.Contains(*accepting, r.Name):
 		one.level = Info
 		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + findIDAdvice(one.Topic)
+	case r.Rule.DeadLetter != "" && r.Rule.Compare != "":
+		one.remedy = fmt.Sprintf("they are kept in %s. If they are messages of their own, put them back with the command under the rule, and give each message its own id. "+
+			"If they are repeats, %s", r.Rule.DeadLetter, ifRepeats)
 	case r.Rule.DeadLetter != "":
-		one.remedy = fmt.Sprintf("they are kept in %s. If they are messages of their own, correct the rule, and then put them back with the command under the rule; %s. "+
-			"If they are repeats, %s", r.Rule.DeadLetter, findIDAdvice(one.Topic), ifRepeats)
+		one.remedy = fmt.Sprintf("they are kept in %s. Name what must be equal in a true repeat with compare=. Or, if the id is wrong, correct the rule: %s. "+
+			"After either change, a command under the rule puts back the messages that are missing", r.Rule.DeadLetter, findIDAdvice(one.Topic))
 	default:
 		one.remedy = fmt.Sprintf("if they are messages of their own, they are lost and must be sent again. Change enforce to observe now, or add dead-letter=TOPIC to keep further ones; then correct the rule: %s. "+
 			"If they are repeats, %s", findIDAdvice(one.Topic), ifRepeats)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/ids/sizing"
 	"github.com/oncegate/oncegate/proxy"
 )
 
@@ -43,6 +44,8 @@ func ruleIsNew(v *scene, s *sign) bool { return s.ruleChanged && ruleIsEnforced(
 func ruleFindsIDs(_ *scene, s *sign) bool { return s.rule != nil && s.rule.Doubts.NoIDs == "" }
 
 func storeIsUp(v *scene, _ *sign) bool { return !v.keys.StoreDown }
+
+func storeHasRoom(v *scene, _ *sign) bool { return v.keys.StoreFill < sizing.NearlyFull }
 
 // windowIsWhole reports whether the notice's rule knows the ids of its whole window. For a notice about no
 // topic, all rules must.

@@ -124,7 +124,7 @@ var noticeKinds = []noticeKind{
 
 	{counts.SlowReplicaText, Info, "", isQuiet},
 	{counts.Exceptions[counts.Overtaken].What, Info, "", isQuiet},
-	{counts.Exceptions[counts.UnknownOffset].What, Info, "", isQuiet},
+	{"the shared store is nearly full", Info, "", storeHasRoom},
 	{"a client is slow", Info, "", isQuiet},
 	{"a client sends faster", Info, "", isQuiet},
 }

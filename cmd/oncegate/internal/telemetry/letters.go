@@ -7,52 +7,66 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/sorting"
+	"github.com/oncegate/oncegate/proxy"
 )
 
 // DeadLetters are the messages that a rule's topics have in its dead-letter topic.
 type DeadLetters struct {
 	Topic   string `json:"topic"`
 	Written uint64 `json:"written"` // since Oncegate's start, also under earlier rules
-	// Restore has the commands that put them back, one for each of the first topics.
+	// Restore has the commands that put back those that are missing, for the first topics. It is empty without a
+	// conflict or a corrected identity.
 	Restore []string `json:"restore"`
 }
 
-const (
-	maxRestoreCommands = 5
-	// realID stands in a command for the identity that the user has yet to find.
-	realID = "REAL-ID"
-)
+const maxRestoreCommands = 5
 
 // addDeadLetters sets the dead letters of each rule that has a topic for them. broker is the address of any broker.
 func addDeadLetters(list []Rule, v *scene, written map[counts.LetterSource]uint64, broker string) {
-	sources := sorting.Sorted(maps.Keys(written), func(a, b counts.LetterSource) int { return strings.Compare(a.Topic, b.Topic) })
+	sources := sorting.Sorted(maps.Keys(written), func(a, b counts.LetterSource) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), strings.Compare(a.Rule, b.Rule))
+	})
 	for i := range list {
 		rule := &v.rules[i]
 		if rule.Rule.DeadLetter == "" {
 			continue
 		}
 		letters := &DeadLetters{Topic: rule.Rule.DeadLetter, Restore: []string{}}
-		var topics []string
-		by := make(map[string]string) // by topic, if its rule has been corrected
 		for _, from := range sources {
 			if from.DeadLetter != letters.Topic || v.ruleOf(from.Topic) != rule {
 				continue
 			}
 			letters.Written += written[from]
-			topics = append(topics, from.Topic)
-			if identityOf(from.Rule) != identityOf(rule.Name) {
-				by[from.Topic] = quoted(identityOf(rule.Name))
+			command := restoreCommand(rule, from, broker)
+			if command != "" && !slices.Contains(letters.Restore, command) && len(letters.Restore) < maxRestoreCommands {
+				letters.Restore = append(letters.Restore, command)
 			}
-		}
-		topics = slices.Compact(topics)
-		for _, topic := range topics[:min(len(topics), maxRestoreCommands)] {
-			letters.Restore = append(letters.Restore, fmt.Sprintf("oncegate restore --brokers %s --dead-letter %s --topic %s --by %s",
-				quoted(broker), letters.Topic, quoted(topic), cmp.Or(by[topic], realID)))
 		}
 		list[i].DeadLetters = letters
 	}
+}
+
+// restoreCommand returns the command that puts back the messages that are missing among these dead letters. It
+// returns "" if none is known to be missing, or if nothing tells them from true repeats.
+func restoreCommand(rule *proxy.RuleState, from counts.LetterSource, broker string) string {
+	command := fmt.Sprintf("oncegate restore --brokers %s --dead-letter %s --topic %s", quoted(broker), from.DeadLetter, quoted(from.Topic))
+	identity := identityOf(rule.Name)
+	if identityOf(from.Rule) != identity { // the rule has been corrected
+		// By their content, true repeats with a new time would look missing, too.
+		if parts := strings.Split(identity, "+"); slices.Contains(parts, "content") || slices.Contains(parts, "key") {
+			return ""
+		}
+		return command + " --by " + quoted(identity)
+	}
+	if rule.Conflicts == 0 || rule.Rule.Compare == "" {
+		return ""
+	}
+	// The command has the rule in front, so that it also works outside Oncegate's environment.
+	text := fmt.Sprintf("%s %s enforce compare=%s window=%s dead-letter=%s", from.Topic, identity, rule.Rule.Compare, config.FormatDuration(rule.Window), from.DeadLetter)
+	return "IDEMPOTENCY_KEYS=" + quoted(text) + " " + command + " --conflicts"
 }
 
 // identityOf returns the identity in a rule's name.

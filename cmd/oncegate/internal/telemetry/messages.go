@@ -38,6 +38,7 @@ var messageMetrics = []metric{
 // Messages says what became of the messages that were sent twice. Its numbers are those of messageMetrics.
 type Messages struct {
 	ByID       uint64            `json:"id"`
+	Refilled   uint64            `json:"id_retry"` // the part of ByID that its rule counts as stored, since the first attempt got no answer
 	Retried    uint64            `json:"retry"`
 	SentAgain  uint64            `json:"sent_again"`
 	Idempotent uint64            `json:"idempotent"`
@@ -50,6 +51,7 @@ type Messages struct {
 func messagesOf(p *proxy.Proxy) Messages {
 	m := &p.Stats().Messages
 	totals := Messages{
+		Refilled:   m.Refilled.Load(), // before ByID, so that it is not greater
 		ByID:       m.ByID.Load(),
 		Retried:    m.Retried.Load(),
 		SentAgain:  m.SentAgain.Load(),

@@ -65,10 +65,10 @@ func TestDuplicatesAreMessages(t *testing.T) {
 	if s.Totals.DuplicatesStopped != 3 || s.Totals.RetriesAnswered != 1 || r.value(`oncegate_duplicates_stopped_total{how="id"}`) != 3 {
 		t.Errorf("totals: %+v", s.Totals)
 	}
-	if s.Verdict.Level != Protected || s.Notices[0].Level != Info {
-		t.Errorf("the page has %+v and %+v", s.Verdict, s.Notices)
+	if s.Verdict.Level != Protected || s.Totals.Messages.Exceptions["unknown_offset"] == 0 {
+		t.Errorf("the page has %+v and %+v", s.Verdict, s.Totals)
 	}
-	if len(s.Producers) != 2 || s.Producers[0].Notice+s.Producers[1].Notice != "" || len(s.Notices) != 1 || !strings.Contains(s.Notices[0].What, "offset -1") {
+	if len(s.Producers) != 2 || s.Producers[0].Notice+s.Producers[1].Notice != "" || len(s.Notices) != 0 {
 		t.Errorf("the page has %+v and %+v", s.Producers, s.Notices)
 	}
 }

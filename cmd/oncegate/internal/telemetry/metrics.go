@@ -248,6 +248,11 @@ var proxyMetrics = []metric{
 		values: single(func(r *reading) uint64 { return r.keys.StoreLost }),
 	},
 	{
+		name: "keys_store_memory_ratio", kind: gauge,
+		help:   "The share of its maxmemory that the fullest master of IDEMPOTENCY_STORE uses; 0 if it has no limit. At 1, writes under an enforced rule stop.",
+		values: func(r *reading, emit emitFunc) { emit(r.keys.StoreFill) },
+	},
+	{
 		name: "sequence_reused_total", kind: counter,
 		help:   "Batches with the sequence number of a stored batch, but other content. Points to a fault in the client library.",
 		values: single(func(r *reading) uint64 { return r.stats.Reused.Load() }),

@@ -222,6 +222,8 @@ func losesKeys(r *rig, store *redis.Server) {
 	r.want("oncegate_keys_store_errors_total", 1)
 	store.Restart(r.t)
 	r.want("oncegate_keys_store_lost_total", 1)
+	store.Do(r.t, "config", "set", "maxmemory", "10mb")
+	r.want("oncegate_keys_store_memory_ratio", 0.01)
 }
 
 func strangers(r *rig) {

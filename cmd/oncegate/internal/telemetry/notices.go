@@ -57,6 +57,9 @@ type sign struct {
 func (s *status) signs(v *scene) []sign {
 	var all []sign
 	for _, n := range s.proxy.Notices() {
+		if n.What == counts.Exceptions[counts.UnknownOffset].What { // it is no warning: skipped repeats often have no offset
+			continue
+		}
 		one := sign{Subject: Subject{n.ClientID, n.Topic, n.Detail}, what: n.What, remedy: n.Remedy, since: n.At, more: n.More}
 		concern := counts.Concern{What: n.What, Client: n.ClientID, Topic: n.Topic}
 		one.last, one.ruleChanged = s.proxy.Stats().Messages.Sightings.Of(concern).Last()

@@ -144,7 +144,7 @@ func TestACorrectedRuleEndsItsNotice(t *testing.T) {
 	}
 	r.twice(payments(0, 0), payments(50, 0))
 	s := r.await(MayBeLost, "they are kept in left-out")
-	if strings.Contains(s.Notices[0].Remedy, "add dead-letter") || !strings.HasSuffix(s.Rules[0].DeadLetters.Restore[0], "--by REAL-ID") {
+	if strings.Contains(s.Notices[0].Remedy, "add dead-letter") || len(s.Rules[0].DeadLetters.Restore) != 0 {
 		t.Errorf("the page has %+v and %+v", s.Notices, s.Rules[0].DeadLetters)
 	}
 	r.proxy.SetKeyRules([]keyed.Rule{keeping("id")})

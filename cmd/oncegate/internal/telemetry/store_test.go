@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -14,16 +15,33 @@ import (
 	"github.com/oncegate/oncegate/test/wait"
 )
 
-func TestANoticeLastsWhileTheStoreIsDown(t *testing.T) {
-	t.Parallel()
-	store := redis.Start(t)
-	r := newPage(t, func(c *proxy.Config) {
+func newPageWithStore(t *testing.T, store *redis.Server) *rig {
+	return newPage(t, func(c *proxy.Config) {
 		shared, err := keystore.Open(keystore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20, Store: shared}
 	})
+}
+
+func TestANoticeLastsWhileTheStoreIsNearlyFull(t *testing.T) {
+	t.Parallel()
+	store := redis.Start(t, "--maxmemory", "20mb")
+	r := newPageWithStore(t, store)
+	r.await(Protected)
+	for _, name := range "abcdefghijklmnopqrstuvwxyzABCDEF" {
+		store.Do(t, "set", string(name), strings.Repeat("x", 500_000))
+	}
+	r.await(Protected, "the shared store is nearly full", "raise its maxmemory")
+	store.Do(t, "config", "set", "maxmemory", "100mb")
+	r.await(Protected)
+}
+
+func TestANoticeLastsWhileTheStoreIsDown(t *testing.T) {
+	t.Parallel()
+	store := redis.Start(t)
+	r := newPageWithStore(t, store)
 	store.Kill()
 	r.eventually("the store counts as down", func() bool { return r.state("").Keys.StoreDown })
 	r.await(WritesFail, "the shared store can't be used")

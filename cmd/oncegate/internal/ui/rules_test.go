@@ -75,7 +75,7 @@ func TestRules(t *testing.T) {
 	)
 	b.do(chromedp.Navigate(page))
 	const rule = `document.querySelectorAll('#rules li')[%d]?.innerText.replace(/\s+/g, ' ').includes(%q) === true`
-	b.until("the counts start at 0", fmt.Sprintf(rule, 0, "orders json:id enforce Stored 0 Skipped 0 Conflicts 0 Without id 0 Real window:"))
+	b.until("the counts start at 0", fmt.Sprintf(rule, 0, "orders json:id enforce Messages 0 New id, stored 0 Known id, skipped 0 No id, stored 0 Its window is 7 d"))
 	b.until("nothing is left out", `document.getElementById('no-last').checkVisibility()`)
 
 	c, err := raw.Dial(address, wait.Limit)
@@ -98,9 +98,9 @@ func TestRules(t *testing.T) {
 	send("shop", "orders", `{"id":"secret%d"}`, 0, 1200)
 	send("<b>shop", "orders", `{"id":"secret%d"}`, 7, 8)
 	for i, texts := range [][]string{
-		{"Stored 1,200 Skipped 1 Conflicts 0", "of 7 d. 1,200 ids in memory."},
-		{"clicks header:<img/src=x> enforce conflict=reject", "Without id 12 Rejected 0", "Most messages have no id: header:<img/src=x> is missing."},
-		{"observe Stored 1 Would be skipped 29 Conflicts 29", "repeats with a change, or the rule is wrong"},
+		{"Messages 1,201 New id, stored 1,200 Known id, skipped 1 No id, stored 0 Its window", "1,200 ids in memory."},
+		{"clicks header:<img/src=x> enforce conflict=reject", "No id, stored 12 Rejected 0", "Most messages have no id: header:<img/src=x> is missing."},
+		{"observe Messages 30 New id, stored 1 Known id, would be skipped 29", "29 conflicts among them", "repeats with a change, or the rule is wrong"},
 	} {
 		for _, text := range texts {
 			b.until("a rule says "+text, fmt.Sprintf(rule, i, text))

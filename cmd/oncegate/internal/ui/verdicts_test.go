@@ -20,7 +20,7 @@ import (
 func TestVerdicts(t *testing.T) {
 	b := newTab(t)
 	broker := fake.Start(t, kfake.SeedTopics(2, "payments", "clicks", "mail", "left-out"))
-	address, page := before(t, broker, keyed.Rule{Topics: "payments", By: records.ByParts, Parts: "json:order", DeadLetter: "left-out"})
+	address, page := before(t, broker, keyed.Rule{Topics: "payments", By: records.ByParts, Parts: "json:order", Compare: "json:payment", DeadLetter: "left-out"})
 	b.do(chromedp.Navigate(page))
 	send := func(client string, acks int16, batch *raw.Batch) {
 		c, err := raw.Dial(address, wait.Limit)
@@ -62,7 +62,11 @@ func TestVerdicts(t *testing.T) {
 
 	send("shop", -1, payments(100))
 	expect("Messages may be lost", 2, "skipped 20 of its 40[^]*json:payment[^]*kept in left-out")
-	b.until("the rule has its dead letters", `/Dead letters\s+20[^]*oncegate restore --brokers \S+ --dead-letter left-out --topic payments --by REAL-ID/.test(document.getElementById('rules').innerText)`)
+	b.until("the rule has its dead letters", `/20 skipped messages are kept in left-out[^]*oncegate restore --brokers \S+ --dead-letter left-out --topic payments --conflicts/.test(document.getElementById('rules').innerText)`)
+	b.until("the command is copied as one line", `(code => (getSelection().selectAllChildren(code), getSelection().toString().trim() === code.textContent))(document.querySelector('.letters code'))`)
+	eval[bool](b, `getSelection().empty(), true`)
+
+	b.until("nothing calls them stored once", `!/stored once/.test(rows().find(r => r.includes('payments')) + document.getElementById('infos').innerText)`+helpers)
 
 	send("mailer", -1, &raw.Batch{Topic: "mail", Partition: 1, Values: [][]byte{{2}}})
 	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {

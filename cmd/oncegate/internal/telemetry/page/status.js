@@ -18,7 +18,7 @@ const levels = {writes_fail: 'Writes fail', may_be_lost: 'Messages may be lost',
 const rank = n => Object.keys(levels).indexOf(n.level);
 // What these identities compare is easily misread.
 const identities = {
-  key: 'key compares the record key together with the whole value, so a repeat with another value is stored. For the record key alone, write record-key.',
+  key: 'key compares the record key together with the whole value, so a repeat with another value is stored.',
   content: 'content compares the record key and the whole value, so a repeat with another value is stored.',
 };
 const reasons = {
@@ -76,6 +76,7 @@ function promiseOf(p) {
   if (p.errors?.failing) return ['none', levels.writes_fail, ''];
   const byContent = Object.hasOwn(identities, p.identity);
   const name = !hasIDs(p) ? promises[p.promise] : byContent ? 'Equal messages stored once' : 'Each id stored once';
+  if (shown.notices.some(n => n.what === p.notice && n.level === 'may_be_lost')) return ['lost', levels.may_be_lost, 'see the notices above'];
   if (p.notice) return ['weaker', name, 'with an exception: see the notices above'];
   return [p.promise, name, !hasIDs(p) ? p.why : byContent ? 'compared by record key and value' : 'its messages have ids'];
 }
@@ -140,24 +141,33 @@ function fillFigure(item, [name, n, isOdd]) {
   item.className = isOdd && n > 0 ? 'odd' : '';
 }
 
+// fillCommand gives each word an element, so that no line ends between the two hyphens of a flag.
+function fillCommand(code, command) {
+  list(code, 'word', command.split(/(?<= )/), put);
+}
+
 // fillRule takes inDoubt, which is true if a notice doubts that the rule's conflicts are repeats.
 function fillRule(item, [r, inDoubt]) {
-  const [title, figures, keys, doubt, letters] = item.children;
+  const [title, figures, among, keys, doubt, letters] = item.children;
   const observes = r.mode === 'observe', options = ['conflict', 'missing'].filter(name => r[name] === 'reject');
   const dead = r.dead_letters, commands = dead?.restore ?? [];
   put(title.children[0], r.rule);
   put(title.children[1], [r.mode, ...(r.compare ? [`compare=${r.compare}`] : []), ...options.map(name => `${name}=reject`), ...(dead ? [`dead-letter=${dead.topic}`] : [])].join(' '));
   title.children[1].className = `mode ${r.mode}`;
   list(figures, 'figure', [
-    ['Stored', r.stored],
-    (!observes || r.left_out > 0) && ['Skipped', r.left_out],
-    (observes || r.repeated > 0) && [observes ? 'Would be skipped' : 'Repeats while observed', r.repeated],
-    ['Conflicts', r.conflicts, inDoubt],
-    ['Without id', r.no_id, true],
+    ['Messages', r.stored + r.left_out + r.repeated + r.no_id + r.rejected],
+    ['New id, stored', r.stored],
+    (!observes || r.left_out > 0) && ['Known id, skipped', r.left_out],
+    (observes || r.repeated > 0) && [observes ? 'Known id, would be skipped' : 'Known id, stored while observed', r.repeated],
+    ['No id, stored', r.no_id, true],
     (options.length > 0 || r.rejected > 0) && ['Rejected', r.rejected, true],
-    dead && ['Dead letters', dead.written],
   ].filter(Boolean), fillFigure);
-  put(keys, `Real window: ${length(r.window_seconds)} of ${length(r.configured_window_seconds)}. `
+  put(among, [
+    r.conflicts > 0 && `${plural(r.conflicts, 'conflict', 'conflicts')} among them: a known id, but ${r.compare ? 'a difference in the compared parts' : 'other content'}.`,
+    dead?.written > 0 && `${plural(dead.written, 'skipped message is', 'skipped messages are')} kept in ${dead.topic}.`,
+  ].filter(Boolean).join(' '));
+  among.className = inDoubt && r.conflicts > 0 ? 'among odd' : 'among';
+  put(keys, `Its window is ${length(r.configured_window_seconds)}, and it knows all ids of the last ${length(r.window_seconds)}. `
     + (r.keys === null ? 'Its ids are in the shared store.' : `${plural(r.keys, 'id', 'ids')} in memory.`)
     + (r.keys_dropped ? ` ${plural(r.keys_dropped, 'id', 'ids')} forgotten early: raise IDEMPOTENCY_BYTES.` : '')
     + r.rule.split(' ')[1].split('+').filter(part => Object.hasOwn(identities, part)).map(part => ` ${identities[part]}`).join(''));
@@ -167,10 +177,10 @@ function fillRule(item, [r, inDoubt]) {
       : 'Many messages conflict: they are repeats with a change, or the rule is wrong.'),
   ].filter(Boolean).join(' '));
   letters.hidden = commands.length === 0;
-  put(letters.children[0], commands.some(c => c.endsWith('REAL-ID'))
-    ? 'If the rule is wrong, correct it. Then put the missing messages back, with the corrected identity as REAL-ID:'
+  put(letters.children[0], commands.some(c => c.endsWith('--conflicts'))
+    ? 'To put back each conflict once, and nothing else (add --dry-run to see them first):'
     : 'To put back the messages that the earlier rule has skipped:');
-  list(letters.children[1], 'command', commands, put);
+  list(letters.children[1], 'command', commands, fillCommand);
 }
 
 // repeatsOf returns the last repeats, the newest first. Those that follow each other and are alike are counted.
@@ -201,7 +211,8 @@ function fillRepeat(now) {
   };
 }
 
-const sentence = text => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+// sentence leaves the first word as it is if it is a name, such as that of a variable.
+const sentence = text => text.replace(/^[a-z](?=[a-z']*[ ,:])/, first => first.toUpperCase()).replace(/[^?]$/, '$&.');
 
 // subjectsOf names the first clients and topics of a notice. It omits a topic that is also named with a client.
 function subjectsOf(n) {
@@ -277,6 +288,22 @@ function plot(svg, values, name, text) {
   svg.setAttribute('aria-label', `${name} in the last minutes; the most in 5 seconds: ${text(most)}`);
 }
 
+// partsOfStopped says what the stopped duplicates were. The first part is also among the skipped messages of the rules.
+function partsOfStopped(m) {
+  const byRule = m.id - m.id_retry, retries = m.id_retry + m.retry + m.sent_again;
+  return [
+    byRule > 0 && `${plural(byRule, 'repeat', 'repeats')} skipped by a rule`,
+    retries > 0 && `${plural(retries, 'retry', 'retries')} after a lost answer or an error`,
+  ].filter(Boolean).join(' + ');
+}
+
+// protectedDetail explains the number of new messages, also where it is 0 beside thousands of repeats.
+function protectedDetail(t) {
+  if (t.batches_unprotected) return `sent to Kafka with protection; ${plural(t.batches_unprotected, 'batch', 'batches')} went without`;
+  const hasRepeats = t.duplicates_stopped + t.messages.conflicts + t.messages.idempotent > 0;
+  return t.records_protected === 0 && hasRepeats ? 'none yet: each message was known already' : 'sent to Kafka with protection';
+}
+
 // harmless describes the messages that were sent twice, but don't count as stopped duplicates.
 function harmless(m) {
   const parts = [
@@ -298,14 +325,15 @@ function show(state) {
 
   put(get('stopped'), number(t.duplicates_stopped));
   put(get('stopped-detail'), 'messages that Kafka alone would have stored twice');
+  put(get('stopped-parts'), partsOfStopped(t.messages));
   put(get('harmless'), harmless(t.messages));
   put(get('protected'), number(t.records_protected));
-  put(get('protected-detail'), t.batches_unprotected ? `${plural(t.batches_unprotected, 'batch', 'batches')} not protected` : 'as each producer’s promise says');
+  put(get('protected-detail'), protectedDetail(t));
   put(get('not-stopped'), t.messages.not_stopped ? `${plural(t.messages.not_stopped, 'message', 'messages')} probably stored twice` : '');
   put(get('latency'), t.latency ? latency(t.latency.median) : '–');
-  put(get('latency-detail'), t.latency ? `99 % of requests: up to ${latency(t.latency.p99)}` : 'no request yet');
+  put(get('latency-detail'), t.latency ? `to a typical write. 1 in 100 gets over ${latency(t.latency.p99).replace(' ', '\u00a0')}` : 'no request yet');
   plot(get('stopped-plot'), h.duplicates_stopped, 'Duplicates stopped', number);
-  plot(get('protected-plot'), h.records_protected, 'Messages protected', number);
+  plot(get('protected-plot'), h.records_protected, 'New messages', number);
   plot(get('latency-plot'), h.latency, 'Latency added', latency);
   const minutes = Math.round(Math.max(12, h.latency.length) * h.step_seconds / 60);
   put(get('span'), `Plots: the last ${minutes === 1 ? 'minute' : `${minutes} minutes`}`);
