@@ -161,7 +161,7 @@ func TestManPageAndCompletion(t *testing.T) {
 		}
 		return all
 	}
-	commands := names(run(binary, "help"), `^  oncegate (\w+)`)
+	commands := names(run(binary, "help"), `^  oncegate (\w+)  `)
 	var flags []string
 	for _, f := range names(run(binary, "audit", "-h"), `^  -(\S+)`) {
 		flags = append(flags, "--"+f)
@@ -171,9 +171,18 @@ func TestManPageAndCompletion(t *testing.T) {
 	}
 
 	page := strings.ReplaceAll(run("./man.sh", binary), `\-`, "-")
-	for _, name := range slices.Concat(commands, flags, settings.Names()) {
+	for _, name := range slices.Concat(commands, []string{"check kafka"}, flags, settings.Names()) {
 		if !regexp.MustCompile(`(?m)^(\.B |\.B oncegate |\\fB)` + name + `(\\fR|$)`).MatchString(page) {
 			t.Errorf("%s is not in the man page", name)
+		}
+	}
+	for _, section := range []string{
+		`RULES\n[^.]*\.nf\nA rule says`,
+		`EXAMPLES\n(?s:.*)\noncegate check kafka`,
+		`EXIT STATUS\n(?s:.*)config\n0: (?s:.*)check\n0: ready; 1: (?s:.*)audit\n0: (?s:.*)restore\n0: `,
+	} {
+		if !regexp.MustCompile(`\.SH ` + section).MatchString(page) {
+			t.Errorf("the man page lacks %s", section)
 		}
 	}
 
@@ -204,6 +213,12 @@ func TestManPageAndCompletion(t *testing.T) {
 			}
 			if got := complete("audit", "--"); !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(flags))) {
 				t.Errorf("the flags of audit are %q", got)
+			}
+			if got := complete("check", ""); !slices.Contains(got, "kafka") || slices.Contains(got, "rules") {
+				t.Errorf("after check come %q", got)
+			}
+			if got := complete("check", "kafka", ""); slices.Contains(got, "kafka") || !slices.Contains(got, "--json") {
+				t.Errorf("after check kafka come %q", got)
 			}
 		})
 	}

@@ -20,16 +20,19 @@ import (
 
 const usage = `oncegate puts idempotence in front of a Kafka cluster.
 
-  oncegate            run the proxy; environment variables configure it
-  oncegate config     print each setting and where its value comes from
-  oncegate check      check a running Oncegate, or Kafka before you start one
-  oncegate demo       lose acknowledgements on purpose and show what is stored
-  oncegate audit      find duplicates, gaps and reordering in a topic
-  oncegate restore    put back the messages that a wrong rule has left out
-  oncegate inject     run the Kubernetes webhook that adds the sidecar to pods
-  oncegate redirect   send an application's connections to Kafka through Oncegate
-  oncegate protocol   print what Oncegate does with each kind of Kafka request
-  oncegate version    print the version and commit
+  oncegate               run the proxy; environment variables configure it
+  oncegate config        print each setting and where its value comes from
+  oncegate check         ask a running Oncegate whether it is ready
+  oncegate check kafka   examine Kafka, the settings and the rules before you start
+  oncegate demo          lose acknowledgements on purpose and show what is stored
+  oncegate audit         find duplicates, gaps and reordering in a topic
+  oncegate restore       put back the messages that a wrong rule has left out
+  oncegate inject        run the Kubernetes webhook that adds the sidecar to pods
+  oncegate redirect      send an application's connections to Kafka through Oncegate
+  oncegate protocol      print what Oncegate does with each kind of Kafka request
+  oncegate version       print the version and commit
+  oncegate help          print this text
+  oncegate help rules    explain the rules for ids
 
 To start, name your brokers, and set your producer's bootstrap server to 127.0.0.1:9092:
 
@@ -110,8 +113,12 @@ func commandFirst(args []string) []string {
 	return slices.Concat([]string{"serve"}, args)
 }
 
-// runHelp prints the help of a command, or else that of the program.
+// runHelp prints the help of a command, that for rules, or else that of the program.
 func runHelp(ctx context.Context, args []string, stdout io.Writer) int {
+	if len(args) > 0 && args[0] == "rules" {
+		fmt.Fprint(stdout, rulesHelp)
+		return 0
+	}
 	if len(args) == 0 || args[0] == "" || !strings.Contains(usage, "\n  oncegate "+args[0]+" ") {
 		fmt.Fprint(stdout, usage)
 		return 0

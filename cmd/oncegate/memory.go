@@ -8,20 +8,9 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
+
+	"github.com/oncegate/oncegate/internal/config"
 )
-
-// collectorShare is the most of the container's memory limit that Go's garbage collector may use.
-// The rest is for memory that the collector does not count, such as the binary itself.
-const collectorShare = 0.9
-
-// minHeadroom is how much a small container keeps free. A decompressed batch can take 32 MiB before
-// the collector has made room for it.
-const minHeadroom = 48 << 20
-
-// usableMemory returns how many bytes of a container's limit the garbage collector may use.
-func usableMemory(limit int64) int64 {
-	return min(int64(float64(limit)*collectorShare), max(limit-minHeadroom, limit/4*3))
-}
 
 // limitMemory tells the garbage collector the container's memory limit, so that it
 // works harder before the kernel kills the process. GOMEMLIMIT has priority.
@@ -31,7 +20,7 @@ func limitMemory(root fs.FS) int64 {
 	if limit == 0 || os.Getenv("GOMEMLIMIT") != "" {
 		return 0
 	}
-	limit = usableMemory(limit)
+	limit = config.UsableMemory(limit)
 	debug.SetMemoryLimit(limit)
 	return limit
 }

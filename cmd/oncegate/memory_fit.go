@@ -23,7 +23,7 @@ func loadSettings(environ []string) (config.Config, []string, error) {
 
 // fitMemory fits cfg to the container's limit, or to GOMEMLIMIT if that is lower. It warns if that fails.
 func fitMemory(cfg *config.Config, environ []string, root fs.FS) (warnings []string) {
-	m := config.Memory{Limit: usableMemory(containerMemory(root)), HoldsState: isInMemory(cfg.StateDir)}
+	m := config.Memory{Limit: config.UsableMemory(containerMemory(root)), HoldsState: isInMemory(cfg.StateDir)}
 	isOwn := false
 	if own := debug.SetMemoryLimit(-1); os.Getenv("GOMEMLIMIT") != "" && own < math.MaxInt64 && (m.Limit == 0 || own < m.Limit) {
 		m, isOwn = config.Memory{Limit: own}, true
@@ -32,13 +32,11 @@ func fitMemory(cfg *config.Config, environ []string, root fs.FS) (warnings []str
 	if m.Limit == 0 || needed <= m.Limit {
 		return nil
 	}
-	limit := "GOMEMLIMIT"
-	if !isOwn {
-		limit = "the container's memory limit"
-		needed = max(int64(float64(needed)/collectorShare), needed+minHeadroom)
+	limit, mebibytes := "the container's memory limit", config.ContainerLimit(needed)
+	if isOwn {
+		limit, mebibytes = "GOMEMLIMIT", int64(math.Ceil(float64(needed)/(1<<20)))
 	}
-	mebibytes := math.Ceil(float64(needed) / (1 << 20))
-	return []string{fmt.Sprintf("Oncegate can run out of memory if all its tables fill up: raise %s to %.0fMiB, or lower the settings that docs/performance.md adds up", limit, mebibytes)}
+	return []string{fmt.Sprintf("Oncegate can run out of memory if all its tables fill up: raise %s to %dMiB, or lower the settings that docs/performance.md adds up", limit, mebibytes)}
 }
 
 // isInMemory reports whether a folder is on a tmpfs, or will be once it is created.

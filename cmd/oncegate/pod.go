@@ -19,9 +19,9 @@ const podWarnings = "POD_WARNINGS"
 // warnOfPod repeats the injector's warnings in the log and on the status page.
 func warnOfPod(page *telemetry.Warnings, log *zap.Logger) {
 	for line := range strings.Lines(os.Getenv(podWarnings)) {
-		// The injector can't read files and Secrets, so this warning is left to warnOfOwnIDs.
+		// The injector can't read files and Secrets, so two warnings are left to warnOfOwnIDs and fitMemory.
 		line = strings.TrimSpace(line)
-		if line == "" || strings.Contains(line, inject.OwnIDs) {
+		if line == "" || strings.Contains(line, inject.OwnIDs) || strings.Contains(line, inject.LowMemory) {
 			continue
 		}
 		warn(page, log, "pod: "+line, telemetry.Warning{

@@ -258,3 +258,22 @@ func TestTimestampBehindAHeaderIsPartOfItsName(t *testing.T) {
 		}
 	}
 }
+
+// The advice for a line that sets the variable leads to no further error.
+func TestAVariableInTheFileOfRules(t *testing.T) {
+	t.Parallel()
+	for line, want := range map[string]string{
+		`IDEMPOTENCY_KEYS='a json:id enforce'`:                       "a json:id enforce",
+		`export IDEMPOTENCY_KEYS="a json:id enforce; b key observe"`: "a json:id enforce; b key observe",
+		`IDEMPOTENCY_KEYS=a json:id enforce window=7d # payments`:    "a json:id enforce window=7d",
+		`IDEMPOTENCY_KEYS: "a json:id enforce"`:                      "a json:id enforce",
+	} {
+		_, faults := parseRules("IDEMPOTENCY_KEYS_FILE", line, nil)
+		if len(faults) != 1 || !strings.HasSuffix(faults[0], ": write "+want) {
+			t.Errorf("%s: %q", line, faults)
+		}
+		if _, faults := parseRules("IDEMPOTENCY_KEYS_FILE", want, nil); len(faults) > 0 {
+			t.Errorf("%s: %q", want, faults)
+		}
+	}
+}

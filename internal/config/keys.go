@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -85,6 +86,9 @@ func readRulesFile(values map[string]string) (KeyRules, Faults) {
 	return parseRules("IDEMPOTENCY_KEYS_FILE", string(text), values)
 }
 
+// assignment matches a line that was copied from a shell, an environment file or YAML. No topic has = or : in its name.
+var assignment = regexp.MustCompile(`^(?:export +)?IDEMPOTENCY_KEYS *[=:](.*)$`)
+
 // parseRules parses rules, and returns a fault for each wrong one. setting names their source. A
 // rule that can't be parsed is the zero KeyRule.
 func parseRules(setting, text string, values map[string]string) (all KeyRules, faults Faults) {
@@ -98,6 +102,11 @@ func parseRules(setting, text string, values map[string]string) (all KeyRules, f
 	var earlier match.Earlier
 	for i, line := range lines {
 		line = comment.ReplaceAllString(input.Trim(line), "")
+		if found := assignment.FindStringSubmatch(line); found != nil {
+			rules := strings.Trim(input.Trim(found[1]), quotes)
+			faults = append(faults, fmt.Sprintf("%s, line %d: it sets a variable, but only rules belong here: write %s", setting, i+1, cmp.Or(rules, exampleRule)))
+			continue
+		}
 		for one := range strings.SplitSeq(line, ";") {
 			if input.Trim(one) == "" {
 				continue

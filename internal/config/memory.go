@@ -1,5 +1,7 @@
 package config
 
+import "math"
+
 // The memory that has no setting, when all of it is in use. docs/performance.md has the same sum.
 const (
 	baseBytes       = 100 << 20 // the program, decompressed batches and topics
@@ -10,6 +12,25 @@ const (
 	sidecarConnections = 2000
 )
 
+// collectorShare is the most of the container's memory limit that Go's garbage collector may use.
+// The rest is for memory that the collector does not count, such as the binary itself.
+const collectorShare = 0.9
+
+// minHeadroom is how much a small container keeps free. A decompressed batch can take 32 MiB before
+// the collector has made room for it.
+const minHeadroom = 48 << 20
+
+// UsableMemory returns how many bytes of a container's limit the garbage collector may use.
+func UsableMemory(limit int64) int64 {
+	return min(int64(float64(limit)*collectorShare), max(limit-minHeadroom, limit/4*3))
+}
+
+// ContainerLimit returns the limit that a container needs for so many usable bytes, in whole mebibytes.
+func ContainerLimit(usable int64) (mebibytes int64) {
+	limit := max(float64(usable)/collectorShare, float64(usable+minHeadroom))
+	return int64(math.Ceil(limit / (1 << 20)))
+}
+
 // Memory is the memory that an Oncegate has.
 type Memory struct {
 	Limit int64 // in bytes; 0 if there is none
@@ -19,8 +40,10 @@ type Memory struct {
 
 // FitMemory lowers the defaults of MEMORY_BUDGET_BYTES and DEDUP_CACHE_BYTES until all tables fit into
 // the memory together. That refuses no request, and forgets no id. environ is what c was loaded from.
-// FitMemory returns how many bytes the tables may take then, which can still be more than the limit.
+// FitMemory returns how many bytes the tables may take then. If that is more than the limit, it is a
+// limit that would be enough.
 func (c *Config) FitMemory(environ []string, m Memory) (needed int64) {
+	unfitted := *c
 	given := valuesOf(environ)
 	fixed := c.fixedMemory(given, m)
 	needed = fixed + c.budgetMemory()
@@ -35,6 +58,10 @@ func (c *Config) FitMemory(environ []string, m Memory) (needed int64) {
 			c.DedupCacheBytes = budget / 4
 		}
 		needed = fixed + c.budgetMemory()
+	}
+	if m.Limit > 0 && needed > m.Limit { // under a higher limit, the smallest budget is higher, too
+		m.Limit = needed
+		return max(needed, unfitted.FitMemory(environ, m))
 	}
 	return needed
 }

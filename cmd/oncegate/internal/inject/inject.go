@@ -175,7 +175,7 @@ func (s *template) inject(p *pod, w *podOptions) (*decision, error) {
 		s.propertiesWarnings(w),
 		meshWarnings,
 		resourceWarnings,
-		memoryWarnings(w, settings, resources["memory"].limit),
+		s.memoryWarnings(w, settings, resources["memory"].limit),
 	))
 	return a, nil
 }

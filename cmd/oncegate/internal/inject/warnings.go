@@ -3,14 +3,12 @@ package inject
 import (
 	"fmt"
 	"maps"
-	"math/big"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/config/input"
 )
 
 // warningPrefix begins each warning. kubectl prints those of all webhooks together.
@@ -127,23 +125,4 @@ func idWarnings(w *podOptions, settings map[string]string) []string {
 		text += ", unless a ConfigMap or Secret of the sidecar does"
 	}
 	return []string{text}
-}
-
-// baseMemory is what a sidecar needs besides requests in flight and its cache.
-const baseMemory = 40 << 20
-
-// memoryWarnings warns if a slow Kafka would get the sidecar killed for lack of memory.
-func memoryWarnings(w *podOptions, settings map[string]string, limit amount) []string {
-	if !limit.above("0") || len(w.configMaps) > 0 {
-		return nil
-	}
-	c := load(settings, "MEMORY_BUDGET_BYTES", "DEDUP_CACHE_BYTES")
-	given := []string{"MEMORY_BUDGET_BYTES=" + settings["MEMORY_BUDGET_BYTES"], "DEDUP_CACHE_BYTES=" + settings["DEDUP_CACHE_BYTES"]}
-	bytes, _ := limit.value().Float64()
-	c.FitMemory(given, config.Memory{Limit: int64(min(max(1, bytes), 1<<50))})
-	needs := int64(c.MemoryBudgetBytes) + int64(c.DedupCacheBytes) + baseMemory
-	if limit.value().Cmp(big.NewRat(needs, 1)) >= 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("the sidecar's memory limit is %s, but it may need %s while Kafka is slow: raise %smemory-limit, or lower MEMORY_BUDGET_BYTES, MAX_FRAME_BYTES and DEDUP_CACHE_BYTES", limit, input.FormatSize(needs), prefix)}
 }
