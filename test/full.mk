@@ -78,6 +78,7 @@ soak: ## mixed clients and faults for MINUTES
 
 clients: ## thirteen client libraries, with every codec, while answers get lost and Oncegate and brokers are killed; about 20 minutes
 	$(GO) test ./test/clients -count=1 -v -timeout 90m -run 'TestMatrix|TestClientsAreDocumented' -full -results $(CURDIR)/test/results/clients.jsonl -update
+	$(GO) test ./test/clients -count=1 -v -timeout 30m -run TestOrderlyRestart -full
 
 FUZZTIME ?= 1000000x
 fuzz: ## every parser, and whole connections; FUZZTIME (executions, or a time) each

@@ -126,12 +126,17 @@ func (leaderBrokers) IsClosed(err error) bool { return dial.Closed(err) }
 // must know its version. It takes at most Config.DialTimeout. Set another if the last response was of no use, so that
 // another broker is asked first.
 func (c *Cluster) Ask(req kmsg.Request, another bool) (kmsg.Response, error) {
+	return c.AskAs("", req, another)
+}
+
+// AskAs is Ask with a client's id, on which some services base their metadata. "" stands for Config.ClientID.
+func (c *Cluster) AskAs(clientID string, req kmsg.Request, another bool) (kmsg.Response, error) {
 	begin := lastBroker
 	if another {
 		begin = nextBroker
 	}
 	return askSoon(c, begin, func(ctx context.Context, l *link) (kmsg.Response, error) {
-		resp, err := dial.RoundTrip(ctx, l.conn, c.cfg.ClientID, req)
+		resp, err := dial.RoundTrip(ctx, l.conn, cmp.Or(clientID, c.cfg.ClientID), req)
 		if meta, ok := resp.(*kmsg.MetadataResponse); ok && err == nil && len(meta.Brokers) == 0 {
 			err = errNoBrokers
 		}

@@ -67,15 +67,14 @@ func (b *bench) runConnections() error {
 	for _, n := range []int{10, 100, 1_000, 10_000} {
 		// Many connections need time to connect, and to send one request each.
 		b.measure = max(measure, time.Duration(n)*300*time.Microsecond)
-		subjects := "direct,frame,track,stamp"
-		if n > 1000 { // the measurement of stamp would not end within minutes
-			b.rounds, subjects = min(rounds, 3), "direct,frame,track"
+		if n > 1000 {
+			b.rounds = min(rounds, 3)
 		}
 		if n > most {
 			fmt.Fprintf(b.out, "\n%d connections need more open files than allowed (ulimit -Hn): measuring %d instead\n", n, most)
 			n = most
 		}
-		if err := b.startAll(subjects, sharedPartitions); err != nil {
+		if err := b.startAll("direct,frame,track,stamp", sharedPartitions); err != nil {
 			return err
 		}
 		if err := b.idle(n); err != nil {

@@ -66,7 +66,7 @@ const (
 	consumeLimit = 30 * time.Second
 )
 
-// run runs a cell with its own Oncegate. A control runs without one.
+// run runs a cell with its own Oncegate. A control runs without one. b may be nil.
 func (w *world) run(t *testing.T, b *book, c *cell) {
 	g := <-w.gates
 	defer func() { w.gates <- g }()
@@ -96,6 +96,14 @@ func (w *world) run(t *testing.T, b *book, c *cell) {
 			g.Restart(t)
 		}
 	}
+	if c.strike == sidecarStop {
+		c.disturb = func(t *testing.T) {
+			if !g.Terminate(wait.Limit) {
+				t.Error("Oncegate has not stopped by itself")
+			}
+			g.Restart(t)
+		}
+	}
 	// At least one fault must happen, even if the library sends only a few requests.
 	if c.strike == controlOfAll || c.losesAcks() && c.idempotent {
 		near.Next(faults.LoseAck)
@@ -118,7 +126,9 @@ func (w *world) run(t *testing.T, b *book, c *cell) {
 	if c.strike != controlOfAll {
 		c.consume(t, g.Bootstrap(), topic, log)
 	}
-	b.note(t, w.cluster.Version(), c)
+	if b != nil {
+		b.note(t, w.cluster.Version(), c)
+	}
 }
 
 // produce lets the library send all records, and calls disturb in the middle. Without

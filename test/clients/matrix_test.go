@@ -32,6 +32,7 @@ const (
 	emulated     = "Kafka without idempotence" // lost acks, and Kafka gets no producer ids
 	ownLogin     = "own login"                 // lost acks, and the client's SASL passes through
 	sidecarKill  = "sidecar restart"
+	sidecarStop  = "orderly restart"
 	brokerKill   = "broker restart"
 	controlOfAll = "control" // lost acks, without Oncegate
 )
@@ -85,6 +86,22 @@ func TestMatrix_Alone(t *testing.T) {
 			on(v+"-SASL", secured.Faulty(v, 3), loggedIn(libraries), ownLogin)
 		}
 	}
+}
+
+// Oncegate gets SIGTERM while acknowledgements are on their way, and starts again. Unlike after a kill, no library may drop a
+// success. Without -full, only kafka-python runs, which drops what it reads together with the end of a connection.
+func TestOrderlyRestart_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	kafka.Require(t)
+	libraries, _, _ := chosen()
+	if !*full {
+		libraries = []Library{KafkaPython}
+	}
+	for _, l := range libraries {
+		kafka.RequireTools(t, l.Missing())
+	}
+	w := &world{cluster: kafka.Start(t, kafka.Options{Brokers: 3})}
+	w.play(t, nil, sidecarStop, libraries, []string{"none", "gzip"})
 }
 
 // chosen returns what the flags ask for.

@@ -14,7 +14,7 @@ const (
 	Sequence                  // the sequence number is not the next one
 	ProducerID                // the broker has forgotten the producer id, or treats it as transactional
 	UserStamps                // the user may not write batches with a producer id
-	TopicStamps               // the topic's message format has no producer ids
+	TopicStamps               // the topic's message format has no producer ids, or lacks the batch's codec
 )
 
 // Retry says which clients send a batch again after an error.
@@ -43,7 +43,7 @@ func causeOf(code int16) (_ Cause, beforeAppend bool) {
 	case 17, // INVALID_TOPIC_EXCEPTION
 		29: // TOPIC_AUTHORIZATION_FAILED
 		return Topic, true
-	case 3, // UNKNOWN_TOPIC_OR_PARTITION; with an offset, it comes after the append
+	case 3, // UNKNOWN_TOPIC_OR_PARTITION; if the partition exists after all, it may have come after the append
 		100: // UNKNOWN_TOPIC_ID
 		return NoTopic, true
 	case 19, // NOT_ENOUGH_REPLICAS
@@ -122,6 +122,15 @@ func PassesByItself(code int16) bool {
 	}
 	return false
 }
+
+// DeniesLeading reports whether a broker says by an error that it does not lead the partition.
+func DeniesLeading(code int16) bool {
+	const timedOut, networkException = 7, 13
+	return PassesByItself(code) && code != timedOut && code != networkException
+}
+
+// LacksReplicas reports whether an error is NOT_ENOUGH_REPLICAS or NOT_ENOUGH_REPLICAS_AFTER_APPEND.
+func LacksReplicas(code int16) bool { return code == 19 || code == 20 }
 
 // IsTooLarge reports whether an error is MESSAGE_TOO_LARGE or RECORD_LIST_TOO_LARGE.
 func IsTooLarge(code int16) bool { return code == 10 || code == 18 }

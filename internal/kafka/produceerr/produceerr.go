@@ -80,8 +80,9 @@ func Of(resp Response) Meaning {
 	cause, beforeAppend := causeOf(resp.Code)
 	m := Meaning{Offset: -1, Cause: cause, Retry: retryOf(resp.Code)}
 	m.Taken = m.AboutSequences() && (resp.Resent || resp.Slot != Fresh)
-	// An error has the offset −1, unless the leader has appended the batch and was waiting for its followers.
-	// The offset 0 proves nothing, since brokers other than Kafka leave the field unset.
+	// An error with an offset comes after the append. No offset proves the opposite: Redpanda gives −1 with every
+	// error, and other brokers leave the field unset. So only the code can show a refusal. NoTopic shows one only if the
+	// partition is really missing. Whoever finds it elsewhere must count the batch as in doubt.
 	appended := resp.Offset > 0
 	isRefusal := beforeAppend || (m.AboutSequences() && !m.Taken)
 	if isRefusal && !resp.Resent && !appended {
@@ -102,8 +103,9 @@ func Of(resp Response) Meaning {
 	return m
 }
 
-// IsTurnedAway reports whether a former leader has refused a write before appending it. Kafka answers with the offset
-// −1 only then. Other brokers leave the field unset.
+// IsTurnedAway reports whether a former leader has probably refused a write before appending it. Apache Kafka answers
+// with the offset −1 only then, but Redpanda always does. So it is no proof, and may only be used where a mistake
+// costs no more than a duplicate that the client would also get from Kafka alone.
 func (resp Response) IsTurnedAway() bool {
 	cause, _ := causeOf(resp.Code)
 	return cause == NotLeader && resp.Offset == -1
@@ -115,6 +117,16 @@ func OfCode(code int16) Meaning { return Of(Response{Code: code, Offset: -1}) }
 // AboutSequences reports whether the error is about producer ids or sequence numbers. A client without
 // idempotence would not understand such an error.
 func (m Meaning) AboutSequences() bool { return m.Cause == Sequence || m.Cause == ProducerID }
+
+// BelongsToBatch reports whether the error is for this batch alone. Clients don't retry it, or only to get it again. So
+// it changes no order if the later batches go on.
+func (m Meaning) BelongsToBatch() bool {
+	return m.Cause == Records || m.Outcome != Stored && m.Retry == Never && !m.AboutSequences()
+}
+
+// MayRefuseStamps reports whether the broker may accept no batch with a producer id. It gives the same errors for other
+// reasons, so only a batch without a producer id can tell.
+func (m Meaning) MayRefuseStamps() bool { return m.Cause == UserStamps || m.Cause == TopicStamps }
 
 // Final reports whether the write is refused, and no client sends the batch again.
 func (m Meaning) Final() bool { return m.Outcome == Refused && m.Retry == Never }

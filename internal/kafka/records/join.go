@@ -13,6 +13,10 @@ import (
 // maxJoined limits the decompressed records of a joined batch, in bytes.
 const maxJoined = 4 << 20
 
+// maxJoinedBatch limits a joined batch, in bytes, so that its request stays below 1,000,000. It can be larger than its
+// parts together, if their client compresses better.
+const maxJoinedBatch = 995_000
+
 var errNotJoined = errors.New("the batches can't be joined")
 
 // Join returns one batch with the records of several, which must be BatchOK. Each record keeps its
@@ -49,6 +53,9 @@ func Join(room []byte, batches [][]byte) ([]byte, error) {
 			return nil, err
 		}
 		out = append(out[:wire.BatchHeaderLen], packed...)
+	}
+	if len(out) > maxJoinedBatch {
+		return nil, errNotJoined
 	}
 	joined.LastOffsetDelta, joined.Length = joined.NumRecords-1, int32(len(out)-12)
 	joined.AppendTo(out[:0])

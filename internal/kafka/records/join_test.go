@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -49,6 +50,37 @@ func TestJoinRefusesDamage(t *testing.T) {
 		}
 		if _, err := Join(nil, [][]byte{batchAt(0, kmsg.Record{}), bad}); err == nil {
 			t.Errorf("%s is joined", name)
+		}
+	}
+}
+
+func TestJoinedBatchFitsIntoARequest(t *testing.T) {
+	t.Parallel()
+	half := batchAt(0, kmsg.Record{Value: make([]byte, maxJoinedBatch/2)})
+	if got, err := Join(nil, [][]byte{half, half}); err == nil {
+		t.Errorf("the joined batch has %d bytes", len(got))
+	}
+}
+
+func TestIsKeyless(t *testing.T) {
+	t.Parallel()
+	without, with := kmsg.Record{Value: []byte("a")}, kmsg.Record{Key: []byte{}, Value: []byte("a")}
+	packed, err := compress(batches.Records(without), kgo.CodecGzip)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		batch []byte
+		want  bool
+	}{
+		"no keys":      {batchAt(0, without, without), true},
+		"an empty key": {batchAt(0, without, with), false},
+		"compressed":   {batches.Encode(kmsg.RecordBatch{Attributes: int16(kgo.CodecGzip)}, 1, packed), true},
+		"too short":    {batches.Encode(kmsg.RecordBatch{}, 2, batches.Records(without)), false},
+		"no batch":     {nil, false},
+	} {
+		if got := IsKeyless(c.batch); got != c.want {
+			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }

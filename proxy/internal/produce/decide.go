@@ -55,6 +55,9 @@ func (s *Pipeline) Decide(p *step.Request) error {
 			return err
 		}
 	}
+	if !s.writers.IsUsed() && s.needsWriter(p) { // the next steps wait for brokers, and the connection may break meanwhile
+		s.writers.Expect()
+	}
 	if err := s.confirm(p); err != nil {
 		return err
 	}
@@ -95,6 +98,19 @@ func (s *Pipeline) takeForWriter(p *step.Request) error {
 		s.stamping.FollowRules(p)
 	}
 	return s.stamping.Take(p)
+}
+
+// needsWriter reports whether a batch of p is expected to go to the writer. It does not ask the brokers.
+func (s *Pipeline) needsWriter(p *step.Request) bool {
+	if s.IsOld() {
+		return false
+	}
+	for i := range s.view.Partitions {
+		if s.keying.HasRule(&s.view.Partitions[i]) {
+			return true
+		}
+	}
+	return p.Acks0 || s.stamping.NeedsStamps(p)
 }
 
 // hasOwnSequences reports whether a batch of the request goes to the broker with its client's producer id.

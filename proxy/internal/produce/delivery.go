@@ -50,3 +50,6 @@ func (s *Pipeline) ClientGone() { s.stamping.ClientGone() }
 
 // ReadMissed is called after the connection is unlocked.
 func (s *Pipeline) ReadMissed(all Missed) { s.stamping.ReadMissed(all) }
+
+// NoteBacklog is called once a second, with whether unread requests may hide the end of the connection.
+func (s *Pipeline) NoteBacklog(has bool) { s.stamping.NoteBacklog(has) }

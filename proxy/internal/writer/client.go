@@ -107,6 +107,9 @@ func (s *Set) sweep() {
 			if w.producer != nil && w.producer == s.producer {
 				w.producer.forget()
 			}
+			if s.leftDoubts { // the partition's next writer would raise the epoch above theirs
+				s.producer = nil
+			}
 			delete(s.writers, at)
 		}
 	}

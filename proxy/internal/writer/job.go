@@ -95,7 +95,7 @@ func (s *Set) hold(ctx context.Context, w *Writer, now int64) *Job {
 		return nil
 	}
 	s.convoy.Held(now)
-	j := &Job{To: w.Target, Waiting: len(w.core.Parts()), LacksReplicas: w.lacksReplicas, set: s, writer: w, result: make(chan Result, 1)}
+	j := &Job{To: w.Target, Waiting: len(w.core.Parts()), LacksReplicas: w.core.LacksReplicas(), set: s, writer: w, result: make(chan Result, 1)}
 	j.ctx, j.cancel = context.WithCancel(ctx)
 	j.held = make([]*Part, len(held))
 	for i := range held {
@@ -103,7 +103,6 @@ func (s *Set) hold(ctx context.Context, w *Writer, now int64) *Job {
 		s.setWaiting(held[i].Of, false)
 	}
 	j.Parts, w.job, w.hasRule = j.held, j, true
-	w.lowersAcks, w.dropsStamps = false, false
 	return j
 }
 
@@ -158,7 +157,9 @@ func (j *Job) Write(batch []byte, slot core.Stamp) Result {
 	p.header, _ = wire.PeekBatch(batch)
 	s.change(func() {
 		j.stopPreparing()
-		w.core.Put(s.describe(p))
+		described := s.describe(p)
+		described.Acks0 = first.usesAcks0()
+		w.core.Put(described)
 		s.markReady(w)
 	})
 	select {
@@ -167,19 +168,6 @@ func (j *Job) Write(batch []byte, slot core.Stamp) Result {
 	case <-j.ctx.Done():
 		s.change(func() { s.fail(w, lost) })
 		return <-j.result
-	}
-}
-
-// coverDoubt changes the response to a job's write, if its client uses acks=0 and too few replicas are in sync. The filter
-// then writes the records without a check, unless the leader has appended them. If an earlier attempt leaves that in
-// doubt, the batch goes into its slot with acks=1. It is then appended once, but not known to be replicated.
-func (j *Job) coverDoubt(r *response) {
-	switch {
-	case j.writer.lowersAcks && r.Code == wire.None:
-		r.Rest = step.Failure(wire.NotEnoughReplicasAfterAppend)
-		r.Code, r.Offset = r.Rest.ErrorCode, r.Rest.BaseOffset
-	case r.Code == wire.NotEnoughReplicas && j.held[0].usesAcks0() && len(j.writer.core.Unsettled()) > 0:
-		j.writer.lowersAcks, r.Code = true, wire.RequestTimedOut // after this error, the core sends the batch again
 	}
 }
 
@@ -231,7 +219,7 @@ func (j *Job) end(limit int, failure *wire.PartitionResponse) {
 	j.cancel()
 	s.change(func() {
 		j.stopPreparing()
-		w.job, w.lowersAcks = nil, false
+		w.job = nil
 		outcomeOf := func(p *core.Part[*Part]) core.Outcome {
 			p.Records, p.Bytes = p.Of.header.RecordCount, len(p.Of.Batch)
 			return p.Of.Outcome

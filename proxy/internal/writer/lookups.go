@@ -11,11 +11,22 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// lookups lets all connections share their Metadata requests. When a broker fails, they all ask at once.
+// lookups lets connections share their Metadata requests. When a broker fails, they all ask at once.
+//
+// A request has its client's id, since some services name the leader by it, to keep traffic in a zone. So only
+// connections with the same client id share one.
 type lookups struct {
 	mu      sync.Mutex
-	byTopic map[string]*lookup
+	byTopic map[subject]*lookup
+	running int
 }
+
+type subject struct{ clientID, topic string }
+
+// crowded is the number of running lookups from which further clients share one under Oncegate's own id. They would
+// otherwise wait in line for the few connections that Oncegate has to a broker. If that names the wrong leader, the
+// broker says so, and the client then gets a lookup of its own.
+const crowded = 16
 
 // lookup is a Metadata request.
 type lookup struct {
@@ -25,9 +36,11 @@ type lookup struct {
 
 // question is what a connection wants to know.
 type question struct {
-	names    []string
-	withIDs  bool
-	isRepeat bool // the last response has not helped
+	clientID  string // "" for Oncegate's own
+	names     []string
+	wasDenied bool // a broker has answered a batch with an error
+	withIDs   bool
+	isRepeat  bool // the last response has not helped
 }
 
 // sharedFor is how long a response also serves those who repeat their question.
@@ -53,22 +66,27 @@ func (all *lookups) join(cluster *upstream.Cluster, q question) (joined []*looku
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.byTopic == nil {
-		all.byTopic = make(map[string]*lookup)
+		all.byTopic = make(map[subject]*lookup)
+	}
+	if all.running >= crowded && !(q.wasDenied && q.isRepeat) {
+		q.clientID = ""
 	}
 	own := &lookup{done: make(chan struct{})}
 	var missing []string
 	for _, name := range q.names {
-		l := all.byTopic[name]
+		l := all.byTopic[subject{q.clientID, name}]
 		if l == nil || !q.isRepeat && l.isDone() {
 			l, missing = own, append(missing, name)
-			all.byTopic[name] = own
+			all.byTopic[subject{q.clientID, name}] = own
 		}
 		if !slices.Contains(joined, l) {
 			joined = append(joined, l)
 		}
 	}
 	if missing != nil {
-		go all.run(cluster, own, question{missing, q.withIDs, q.isRepeat})
+		q.names = missing
+		all.running++
+		go all.run(cluster, own, q)
 	}
 	return joined
 }
@@ -83,7 +101,7 @@ func (l *lookup) isDone() bool {
 }
 
 func (all *lookups) run(cluster *upstream.Cluster, l *lookup, q question) {
-	resp, err := cluster.Ask(aboutTopics(q.names, q.withIDs), q.isRepeat)
+	resp, err := cluster.AskAs(q.clientID, aboutTopics(q.names, q.withIDs), q.isRepeat)
 	if err == nil {
 		l.response = resp.(*kmsg.MetadataResponse)
 		for i := range l.response.Topics {
@@ -92,13 +110,16 @@ func (all *lookups) run(cluster *upstream.Cluster, l *lookup, q question) {
 			}
 		}
 	}
+	all.mu.Lock()
+	all.running--
+	all.mu.Unlock()
 	close(l.done)
 	time.AfterFunc(sharedFor, func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()
 		for _, name := range q.names {
-			if all.byTopic[name] == l {
-				delete(all.byTopic, name)
+			if at := (subject{q.clientID, name}); all.byTopic[at] == l {
+				delete(all.byTopic, at)
 			}
 		}
 	})

@@ -108,7 +108,7 @@ func (s *Set) AwaitReading(older *Set) {
 		s.conn.Lock()
 		holdsOthers := s.IsWanted() || s.IsAwaited()
 		s.conn.Unlock()
-		if holdsOthers || s.ctx.Err() != nil {
+		if holdsOthers || s.client.Ctx.Err() != nil {
 			return
 		}
 		_ = s.conn.Wait(nil, time.After(pause))

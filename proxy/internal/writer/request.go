@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
@@ -57,24 +58,51 @@ func join(parts []core.Part[*Part]) ([]byte, *frame.Chunk, error) {
 	return joined, room, nil
 }
 
-// maxRequestBytes is the size from which a request of Oncegate's own takes no further batch.
-const maxRequestBytes = 4 << 20
+// maxRequestBytes limits the requests of Oncegate's own. Azure Event Hubs allows little more, and a broker closes the
+// connection for a larger request without saying why.
+const maxRequestBytes = 1_000_000
 
-// build adds a batch to the next request of a link.
+// These are upper bounds for what a request has besides its batches, its client id and the names of its topics.
+const (
+	requestOverhead = 64
+	batchOverhead   = 48
+)
+
+// build adds a batch to the next request of a link. A request's first batch goes whatever its size.
 func (s *Set) build(l *link, out outgoing) {
+	size := len(out.records) + len(out.writer.Name) + batchOverhead
 	if f := l.next; f != nil {
 		first := &f.batches[0]
-		isAlike := first.writer.Version == out.writer.Version && first.acks() == out.acks()
-		isFull := f.bytes >= maxRequestBytes && (first.first.Request == nil || first.first.Request != out.first.Request)
-		if !isAlike || isFull || !l.admits(out.writer) {
+		isAlike := first.writer.Version == out.writer.Version && first.acks == out.acks
+		fits := f.bytes+size <= maxRequestBytes || f.isPartOfClientsRequest(&out)
+		if !isAlike || !fits || !l.admits(out.writer) {
 			s.postBuilt(l)
 		}
 	}
 	if l.next == nil {
 		l.next = flights.Get().(*flight)
+		l.next.bytes = len(s.client.Name()) + requestOverhead
+		l.next.whole = out.request()
+	}
+	if out.request() != l.next.whole {
+		l.next.whole = nil
 	}
 	l.next.batches = append(l.next.batches, out)
-	l.next.bytes += len(out.records)
+	l.next.bytes += size
+}
+
+// request returns the client's request that has the batch as it is sent, or nil.
+func (out *outgoing) request() *step.Request {
+	if !out.isUnchanged {
+		return nil
+	}
+	return out.first.Request
+}
+
+// isPartOfClientsRequest reports whether one request of the client has a batch, and all those of the flight. The client
+// has then chosen the size. But if they are sent again, their size may be what has ended the connection.
+func (f *flight) isPartOfClientsRequest(out *outgoing) bool {
+	return f.whole != nil && f.whole == out.request() && !out.again
 }
 
 // address is a partition as a broker sees it.
@@ -107,13 +135,6 @@ func (l *link) admits(w *Writer) bool {
 	return !isThere
 }
 
-func (out *outgoing) acks() int16 {
-	if out.writer.lowersAcks {
-		return 1
-	}
-	return out.first.Acks
-}
-
 // postBuilt posts the request that was built for a link, if there is one.
 func (s *Set) postBuilt(l *link) {
 	if l == nil || l.next == nil {
@@ -124,9 +145,7 @@ func (s *Set) postBuilt(l *link) {
 	if slices.ContainsFunc(f.batches, func(out outgoing) bool { return out.again }) {
 		s.cfg.Stats.Resent.Add(1)
 	}
-	first := f.batches[0].first
-	if f.isClientsRequest() && l.accepts(first.Request.Version) {
-		p := first.Request
+	if p := f.whole; p != nil && len(p.Batches) == len(f.batches) && l.accepts(p.Version) {
 		f.version, f.correlationID, f.chunk = p.Version, p.CorrelationID, p.Chunk
 		if f.chunk != nil {
 			f.chunk.Retain()
@@ -135,21 +154,6 @@ func (s *Set) postBuilt(l *link) {
 		return
 	}
 	l.post(f, s.ownRequest(l, f))
-}
-
-// isClientsRequest reports whether a flight has exactly the batches of one of the client's requests.
-func (f *flight) isClientsRequest() bool {
-	p := f.batches[0].first.Request
-	if p == nil || len(p.Batches) != len(f.batches) {
-		return false
-	}
-	for i := range f.batches {
-		out := &f.batches[i]
-		if out.first.Request != p || !out.first.inFrame || out.joined != nil || out.writer.lowersAcks {
-			return false
-		}
-	}
-	return true
 }
 
 // Versions of Produce.
@@ -163,8 +167,7 @@ func (s *Set) ownRequest(l *link, f *flight) []byte {
 	r := scratches.Get().(*scratch)
 	defer r.release()
 	req := &r.request
-	req.Version, req.Acks = l.produceVersion(f.batches[0].writer.Version), f.batches[0].acks()
-	name, size := s.client.Name(), 64
+	req.Version, req.Acks = l.produceVersion(f.batches[0].writer.Version), f.batches[0].acks
 	byHandle := make(map[uint32]int)
 	for i := range f.batches {
 		out := &f.batches[i]
@@ -174,14 +177,12 @@ func (s *Set) ownRequest(l *link, f *flight) []byte {
 			t = len(req.Topics)
 			byHandle[w.Topic] = t
 			r.addTopic(&w.Target)
-			size += len(w.Name) + 32
 		}
 		req.Topics[t].Partitions = append(req.Topics[t].Partitions, kmsg.ProduceRequestTopicPartition{Partition: w.Index, Records: out.records})
 		req.TimeoutMillis = max(req.TimeoutMillis, out.first.TimeoutMillis)
-		size += len(out.records) + 16
 	}
-	f.version, f.correlationID, f.chunk = req.Version, wire.OwnCorrelationID(), frame.NewChunk(size+len(name))
-	request := wire.AppendRequest(f.chunk.Bytes()[:frame.LengthPrefix], f.correlationID, name, req)
+	f.version, f.correlationID, f.chunk = req.Version, wire.OwnCorrelationID(), frame.NewChunk(f.bytes)
+	request := wire.AppendRequest(f.chunk.Bytes()[:frame.LengthPrefix], f.correlationID, s.client.Name(), req)
 	frame.SetLength(request)
 	for i := range f.batches {
 		if joined := f.batches[i].joined; joined != nil {

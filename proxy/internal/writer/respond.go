@@ -115,29 +115,14 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 			r.Invalid = append(r.Invalid, e.RelativeOffset)
 		}
 	}
-	if w.job != nil {
-		w.job.coverDoubt(&r)
-		a = r.Rest
-	}
-	lacksReplicas := a.LacksReplicas()
-	w.lacksReplicas = lacksReplicas || w.lowersAcks && !w.isBare()
-	cause := produceerr.OfCode(a.ErrorCode).Cause
-	refusesStamps := cause == produceerr.UserStamps || cause == produceerr.TopicStamps
-	if w.job == nil && (lacksReplicas || refusesStamps && !w.isBare()) {
-		// With acks=0, Kafka alone would store the batch, and nobody can be told. So it goes again, with acks=1 or without a stamp.
-		w.lowersAcks = w.acks0Parts > 0 && w.acks0Parts == len(w.core.Parts())
-		w.dropsStamps = w.lowersAcks && refusesStamps
-		if w.lowersAcks || s.owner == nil && lacksReplicas {
-			r.Code = wire.RequestTimedOut // after this error, the core sends the batch again
-		}
-	}
-	r.MayPass = lacksReplicas && w.awaitsReplicas(now)
+	// The batches of an earlier process have no client that could try again.
+	r.MayPass = a.LacksReplicas() && (s.owner == nil || w.awaitsReplicas(now))
 	if isLost {
 		for _, p := range w.core.Parts()[:len(w.core.Parts())-len(w.core.Waiting())] {
 			p.Of.Lost = true
 		}
 	}
-	if cause == produceerr.NoTopic && w.TopicID == [16]byte{} {
+	if produceerr.OfCode(a.ErrorCode).Cause == produceerr.NoTopic && w.TopicID == [16]byte{} {
 		w.core.Retries = false // without a topic id, a new topic would look like the old one
 	}
 	mustSeek := w.core.Respond(out.ticket, r, now)
@@ -166,9 +151,6 @@ func (w *Writer) awaitsReplicas(now int64) bool {
 	return waited >= int64(silentAfter) && now-w.lackingSince < waited/10
 }
 
-// isBare reports whether the writer's batches go without their stamps.
-func (w *Writer) isBare() bool { return w.lowersAcks && w.dropsStamps }
-
 // fail gives all parts of a writer an error. If it has a job, they get it when that ends.
 func (s *Set) fail(w *Writer, a wire.PartitionResponse) {
 	if w.job != nil {
@@ -191,7 +173,7 @@ func (s *Set) collect(w *Writer) {
 		}
 		if !a.Filtered {
 			p.Outcome, p.Response, p.Resent, p.Together = a.Outcome, responseFor(a), a.Resent, a.Together
-			p.WrittenAt = p.Response.BaseOffset
+			p.WrittenAt, p.StampRefusal = p.Response.BaseOffset, a.StampRefusal
 		}
 		if a.Together && failedIn == 0 && p.Request != nil {
 			failedIn = p.Request.Number
@@ -219,7 +201,7 @@ func (s *Set) collect(w *Writer) {
 	if w.busyAt >= 0 && len(w.core.Parts()) == 0 {
 		last := s.busy[len(s.busy)-1]
 		s.busy[w.busyAt], last.busyAt = last, w.busyAt
-		s.busy, w.busyAt, w.lowersAcks = s.busy[:len(s.busy)-1], -1, false
+		s.busy, w.busyAt = s.busy[:len(s.busy)-1], -1
 		w.route.noteProgress()
 	}
 }
@@ -241,7 +223,6 @@ func (s *Set) noteStored(w *Writer, p *Part) {
 	if p.Origin == core.Fresh && p.Stamp.First == 0 {
 		w.producer.storedIn[w.Topic], w.producer.checked = true, 0
 	}
-	s.storedAt = w.core.LastSentAt()
 	s.isFar = w.core.RoundTrip() >= core.FarRoundTrip
 	if p.Origin == core.Fresh && p.Response.BaseOffset >= 0 {
 		w.lastOffset = p.Response.BaseOffset
@@ -260,13 +241,18 @@ func responseFor(a *core.Answer[*Part, wire.PartitionResponse]) wire.PartitionRe
 		if r.BaseOffset >= 0 {
 			r.BaseOffset += int64(a.Before)
 		}
+	case r.ErrorCode == wire.None: // a success with lowered acks, of which the filter must not take more than this
+		r = step.Failure(wire.NotEnoughReplicasAfterAppend)
 	case a.Joined && len(a.Response.Invalid) > 0:
 		r = r.ForRecords(a.Before, a.Of.header.RecordCount)
 	case a.Together:
 		r.BaseOffset = step.UnknownOffset
-		if a.Outcome == core.InDoubt && r.ErrorCode == wire.NotEnoughReplicas { // that code would say that nothing is stored
-			r.ErrorCode = wire.NotEnoughReplicasAfterAppend
-		}
+	case a.Joined && r.BaseOffset > 0:
+		r.BaseOffset += int64(a.Before)
+	}
+	isForClient := a.Together || a.Of.Origin == core.Fresh
+	if isForClient && a.Outcome == core.InDoubt && r.ErrorCode == wire.NotEnoughReplicas { // that code would say that nothing is stored
+		r.ErrorCode = wire.NotEnoughReplicasAfterAppend
 	}
 	return r
 }

@@ -9,8 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -34,11 +36,13 @@ type route struct {
 	troubleSince int64
 	refusal      *wire.PartitionResponse
 	lackingSince int64 // when a backlog has first found too few replicas since the last progress, or 0
+	leaderless   core.Leaderless
 }
 
 func (r *route) noteProgress() {
 	r.seeks, r.attempts, r.refusal = false, 0, nil
 	r.troubleSince, r.lackingSince = 0, 0
+	r.leaderless = core.Leaderless{}
 }
 
 // isConnecting reports whether a writer waits for a new link.
@@ -127,6 +131,9 @@ func (s *Set) seek(w *Writer, a wire.PartitionResponse, isLost bool, now int64) 
 	w.refusal = nil
 	if !isLost {
 		w.refusal = &a
+	}
+	if !isLost && produceerr.DeniesLeading(a.ErrorCode) && w.sentOn != nil {
+		w.leaderless.Denied(w.sentOn.node, now)
 	}
 	// A leader that is merely slow is waited for as long as the client waits.
 	if w.troubleSince == 0 || !isLost && a.ErrorCode == wire.RequestTimedOut {
@@ -237,6 +244,7 @@ func (s *Set) locate(news <-chan struct{}) {
 
 // question returns what the seeking writers need to know, and the fewest attempts among them.
 func (s *Set) question() (q question, attempts int) {
+	lacksLeader := false
 	for _, w := range s.busy {
 		if !w.seeks {
 			continue
@@ -248,15 +256,23 @@ func (s *Set) question() (q question, attempts int) {
 			q.names = append(q.names, w.Name)
 		}
 		q.withIDs = q.withIDs || w.TopicID != [16]byte{}
+		q.wasDenied = q.wasDenied || w.refusal != nil
+		lacksLeader = lacksLeader || w.leaderless.HasSign() && w.attempts > 1
 	}
+	if lacksLeader {
+		q.names = s.withRecentTopics(q.names)
+	}
+	q.clientID = s.client.Name()
 	return q, attempts
 }
 
 // located handles the responses to a lookup of some topics.
 func (s *Set) located(names []string, all []*kmsg.MetadataResponse) {
+	asking := slices.DeleteFunc(slices.Clone(s.busy), func(w *Writer) bool { return !w.seeks })
 	for _, meta := range all {
 		s.learn(meta, func(w *Writer) bool { return w.seeks })
 	}
+	s.judgeLeaderless(asking, all)
 	for _, w := range slices.Clone(s.busy) {
 		switch {
 		case !w.seeks || !slices.Contains(names, w.Name):
@@ -272,7 +288,6 @@ func (s *Set) located(names []string, all []*kmsg.MetadataResponse) {
 
 // learn routes the busy writers that match by a Metadata response.
 func (s *Set) learn(meta *kmsg.MetadataResponse, matches func(*Writer) bool) {
-	var leaderless []*Writer
 	for i := range meta.Topics {
 		t := &meta.Topics[i]
 		if t.Topic == nil {
@@ -295,25 +310,11 @@ func (s *Set) learn(meta *kmsg.MetadataResponse, matches func(*Writer) bool) {
 			case code != wire.None || p == nil:
 				s.failUnlessInFlight(w, code)
 			case meta.Version >= withLeaderEpochs && p.LeaderEpoch < w.leaderEpoch && w.attempts < maxStaleLookups:
-			case s.follow(w, p, meta):
-			case w.acks0Parts > 0: // its parts wait for a leader, and must leave room for those of other partitions
-				s.readsAhead = true
 			default:
-				leaderless = append(leaderless, w)
+				s.follow(w, p, meta)
 			}
 		}
 	}
-	// The responses to the client keep their order, so such a partition would hold up the others.
-	if len(leaderless) > 0 && slices.ContainsFunc(s.busy, func(w *Writer) bool { return w.link != nil }) || s.hasAnsweredBehind(leaderless) {
-		for _, w := range leaderless {
-			s.failUnlessInFlight(w, wire.NotLeaderOrFollower)
-		}
-	}
-}
-
-// hasAnsweredBehind reports whether another partition has stored a part since one of some writers got into trouble.
-func (s *Set) hasAnsweredBehind(some []*Writer) bool {
-	return slices.ContainsFunc(some, func(w *Writer) bool { return w.troubleSince != 0 && s.storedAt-w.troubleSince > int64(longestPause) })
 }
 
 const (
@@ -347,11 +348,11 @@ func (s *Set) failUnlessInFlight(w *Writer, code int16) {
 	}
 }
 
-// follow points a writer to the leader that metadata names. It returns false if there is none.
-func (s *Set) follow(w *Writer, p *kmsg.MetadataResponseTopicPartition, meta *kmsg.MetadataResponse) bool {
+// follow points a writer to the leader that metadata names, if there is one.
+func (s *Set) follow(w *Writer, p *kmsg.MetadataResponseTopicPartition, meta *kmsg.MetadataResponse) {
 	at := slices.IndexFunc(meta.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == p.Leader })
 	if at < 0 {
-		return false
+		return
 	}
 	w.leader, w.leaderAddr, w.seeks = p.Leader, addr(meta.Brokers[at].Host, meta.Brokers[at].Port), false
 	if meta.Version >= withLeaderEpochs {
@@ -366,7 +367,6 @@ func (s *Set) follow(w *Writer, p *kmsg.MetadataResponseTopicPartition, meta *km
 		w.link = nil
 	}
 	s.markReady(w)
-	return true
 }
 
 const (

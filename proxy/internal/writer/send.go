@@ -1,6 +1,7 @@
 package writer
 
 import (
+	"bytes"
 	"sync"
 	"time"
 
@@ -18,7 +19,8 @@ type flight struct {
 
 	// A Produce request has batches, with at most one for each writer.
 	batches []outgoing
-	bytes   int
+	bytes   int           // an upper bound for the size of the request
+	whole   *step.Request // the client's request that has all these batches, or nil; valid until the flight is posted
 	// Another request has reply. It gets the response without the length prefix, or nil. The lock is held.
 	reply func(response []byte)
 }
@@ -34,6 +36,9 @@ type outgoing struct {
 	records []byte
 	joined  *frame.Chunk // holds records if the batch has several parts
 	again   bool
+	acks    int16
+	// isUnchanged is set if a request of the client has this very batch, with the same acks.
+	isUnchanged bool
 }
 
 var flights = sync.Pool{New: func() any { return new(flight) }}
@@ -114,7 +119,7 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	if !plan.Again && w.job == nil && s.isTooLate(w, now) {
 		return false
 	}
-	out := outgoing{writer: w, first: plan.Parts[0].Of, records: plan.Parts[0].Of.Batch, again: plan.Again}
+	out := outgoing{writer: w, first: plan.Parts[0].Of, records: plan.Parts[0].Of.Batch, again: plan.Again, acks: plan.Acks}
 	if len(plan.Parts) > 1 {
 		var err error
 		out.records, out.joined, err = join(plan.Parts)
@@ -134,7 +139,9 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	if !plan.Again && w.job == nil {
 		s.watchLag(w, plan.Parts[0].Of, now)
 	}
-	if w.isBare() {
+	out.isUnchanged = out.first.inFrame && out.joined == nil && !plan.Bare && plan.Acks == out.first.Acks
+	if plan.Bare {
+		out.records = bytes.Clone(out.records) // the journal and the receipts know the part by its stamp
 		writeStamp(out.records, core.Stamp{ProducerID: -1, Epoch: -1, First: -1})
 	} else if out.joined != nil {
 		writeStamp(out.records, out.first.Stamp)

@@ -85,7 +85,7 @@ func (j *Job) takeSlot() (slot core.Stamp, ok bool) {
 		next := p.slots[at]
 		// A topic id proves that the cluster is still the one that has stored the earlier slots.
 		isUsable := next.first > 0 && isKept || p == j.leased || s.isValid(p) && len(p.slots) < maxLeft
-		if !isUsable || next.isTaken {
+		if !isUsable || next.isTaken || next.first >= core.MaxSequence {
 			return false
 		}
 		p.slots[at] = nextSlot{next.first, true}

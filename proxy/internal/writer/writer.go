@@ -14,8 +14,9 @@
 //
 // After a leader change or a broken connection, the writer finds the leader (route.go), connects to it (link.go), and
 // sends the same stamps again. If the leader no longer remembers a batch, the log is searched (search.go). The
-// client sees only a delay, also after an error about the stamp. A refusal of records fails only the parts that are to
-// blame. Any other error goes to all parts together. The core has the rules. A client's own login can't open a
+// client sees only a delay, also after an error about the stamp, unless the partition stays without a leader
+// (leaderless.go). A final error fails only the parts that are to blame. Any other error goes to all parts
+// together. The core has the rules. A client's own login can't open a
 // connection, so that client gets the errors of leaders and connections, too.
 //
 // A Job's batch is sent again in the same way. Any other response goes back to the filter, since another Oncegate may have
@@ -28,6 +29,7 @@ package writer
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -115,10 +117,11 @@ type Part struct {
 	To Target // Add sets it
 	Result
 
-	writer  *Writer
-	header  wire.BatchHeader
-	inFrame bool // Batch is still a part of the request's frame
-	waits   bool // it counts in Set.waitingBytes
+	writer    *Writer
+	header    wire.BatchHeader
+	inFrame   bool // Batch is still a part of the request's frame
+	waits     bool // it counts in Set.waitingBytes
+	isKeyless bool // its records were read, and none has a record key
 }
 
 // Header returns the header with which the part has come.
@@ -138,6 +141,8 @@ type Result struct {
 	// These are for a stored part.
 	Skipped   int32 // how many of its records the filter has skipped
 	WrittenAt int64 // the offset of the first of the others, or −1
+	// StampRefusal is the error that it has got with a stamp, if it is stored without one.
+	StampRefusal int16
 }
 
 // Target is a partition, and how the client writes to it.
@@ -164,15 +169,13 @@ type Writer struct {
 
 	added, answered uint64 // parts so far; a part counts as answered once Done has returned
 	acks0Parts      int    // how many parts in the core have a client that uses acks=0
+	lastRequest     int    // the number of the newest request with a part whose client waits for the response
 	lastOffset      int64  // of the last stored part, or −1
 	busyAt          int    // its index in Set.busy, or −1
 	isReady         bool   // it is in Set.ready
 	isGathered      bool   // it is in Set.gathered
 	isSearching     bool
 	hasRule         bool   // it has had a job
-	lacksReplicas   bool   // its last batch with acks=all has found too few replicas
-	lowersAcks      bool   // its batches go with acks=1, since their client uses acks=0 and Kafka has refused them
-	dropsStamps     bool   // with lowersAcks, they also go without a producer id
 	holds           []*Set // see Hold
 	lag             lag
 
@@ -218,7 +221,7 @@ type Set struct {
 	awaitsEnd    bool      // somebody waits until the writers are done
 	isFar        bool      // Kafka is far away
 	readsAhead   bool      // it takes a longer backlog with acks=0; see hasRoom
-	storedAt     int64     // when the last part was stored
+	addedAt      int64     // when the newest request with a part came
 	posted       bool      // FlushSoon has to be called
 	mustGiveUp   bool      // GiveUp has to be called
 
@@ -254,7 +257,17 @@ func (s *Set) start() {
 	s.used.Store(true)
 }
 
-// IsUsed reports whether the set has ever had a writer. Any goroutine may call it.
+// Expect is called when a request has come that will need a writer. From then on, the session outlives its upstream
+// connection. Only the goroutine that reads the requests may call it.
+func (s *Set) Expect() {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if s.writers == nil {
+		s.start()
+	}
+}
+
+// IsUsed reports whether the set has ever had a writer, or expects one. Any goroutine may call it.
 func (s *Set) IsUsed() bool { return s.used.Load() }
 
 // Find returns the writer of a partition, or nil. Only the goroutine that reads the requests may call it.
@@ -309,6 +322,9 @@ func (s *Set) Add(w *Writer, p *Part) {
 	if p.usesAcks0() {
 		w.acks0Parts++
 		s.hasAcks0.Store(true)
+	} else if p.Request != nil {
+		w.lastRequest = p.Request.Number
+		s.addedAt = max(s.addedAt, p.Request.Since)
 	}
 	if w.busyAt < 0 {
 		w.busyAt, s.busy = len(s.busy), append(s.busy, w)
@@ -318,7 +334,9 @@ func (s *Set) Add(w *Writer, p *Part) {
 	}
 	w.core.Add(s.describe(part))
 	s.allowRetries(w)
-	if failure := s.failureOf(w); failure != nil && (s.closed || w.core.InFlight() == 0) { // otherwise it fails with the last response
+	failure := s.failureOf(w)
+	isSpared := failure != nil && failure.LacksReplicas() && p.usesAcks0()   // it needs no replicas
+	if failure != nil && !isSpared && (s.closed || w.core.InFlight() == 0) { // otherwise it fails with the last response
 		s.fail(w, *failure)
 		return
 	}
@@ -328,10 +346,17 @@ func (s *Set) Add(w *Writer, p *Part) {
 // usesAcks0 reports whether the part's client uses acks=0.
 func (p *Part) usesAcks0() bool { return p.Request != nil && p.Request.Acks0 }
 
+// redpandaPrefix begins the cluster id of every Redpanda.
+const redpandaPrefix = "redpanda."
+
 // allowRetries tells the core whether it may send again. A client that has gone may have written newer values
 // elsewhere. But one with acks=0 expects that all it has sent is stored. A client's own login reaches no other broker.
 func (s *Set) allowRetries(w *Writer) {
-	w.core.Retries = !s.client.SASLPassthrough.Load() && w.Name != "" && (!s.gone || w.acks0Parts > 0)
+	isOwnLogin := s.client.SASLPassthrough.Load()
+	w.core.Retries = !isOwnLogin && w.Name != "" && (!s.gone || w.acks0Parts > 0)
+	// A client with its own login gets each of a former leader's errors. If all those batches were in doubt, it would
+	// wait longer than with Kafka alone, and without READ get more duplicates.
+	w.core.TrustsOffsets = isOwnLogin && !strings.HasPrefix(s.client.Topics.ClusterID(), redpandaPrefix)
 }
 
 const (
@@ -356,6 +381,7 @@ func (s *Set) describe(p *Part) core.Part[*Part] {
 	c := core.Part[*Part]{
 		Of: p, Origin: p.Origin, Records: h.RecordCount, Bytes: len(p.Batch), Compressed: h.Attributes&codecBits != 0,
 		Remembered: since + int64(max(0, min(left, trustedIdleness))), Stamp: p.Stamp, Before: p.Before,
+		Acks: p.Acks, Acks0: p.usesAcks0(),
 	}
 	switch {
 	case h.Attributes&^codecBits != 0:

@@ -323,7 +323,7 @@ func TestBrokerThatClosesAtInitProducerID(t *testing.T) {
 }
 
 // A broker gives a user a producer id, but refuses its batches because of it. The client would
-// take that error for final. Its retry passes as it came.
+// take that error for final. So the batch goes again as it came, and so do the next ones.
 func TestRefusedStampOfClientsOwnLogin(t *testing.T) {
 	t.Parallel()
 	r, _ := PassingRig(t)
@@ -331,8 +331,8 @@ func TestRefusedStampOfClientsOwnLogin(t *testing.T) {
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		return Refusal(req, wire.ClusterAuthorizationFailed), nil, true
 	})
-	Expect(t, "refused", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 1)))[0].Code, wire.NotEnoughReplicas)
-	Expect(t, "retry", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{0, 0, 0}})
+	Expect(t, "the refused batch", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{0, 0, 0}})
+	Expect(t, "the next one", c.Produce(ProduceRequest(9, 1, Plain(0, "b", 1))), []Answer{{0, 0, 1}})
 	Expect(t, "unprotected", r.Stats().Unprotected.Load(), 1)
 }
 

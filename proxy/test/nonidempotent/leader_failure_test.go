@@ -17,7 +17,7 @@ import (
 
 // A leader dies while it has a client's batch, or the question that Oncegate asks before it.
 // The client has never asked for metadata, or only in a version without topic ids. It waits for
-// wait.Limit, and Oncegate would give up after a minute. A batch goes to the new leader.
+// wait.Limit, and Oncegate would give up after a minute. The batch goes to the new leader.
 func TestLeaderDies(t *testing.T) {
 	t.Parallel()
 	const old = "old metadata"
@@ -51,11 +51,7 @@ func TestLeaderDies(t *testing.T) {
 			}
 			Expect(t, "broker 0 dies", broker.RemoveNode(0), nil)
 			close(dead)
-			if at == kmsg.Produce {
-				Expect(t, "answer", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}})
-			} else {
-				c.MustBeClosed()
-			}
+			Expect(t, "answer", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}})
 		})
 	}
 }

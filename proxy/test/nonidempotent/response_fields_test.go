@@ -158,8 +158,8 @@ func refuseStamps(r *Rig, code int16, is func(producerID int64) bool) {
 	})
 }
 
-// The broker refuses a batch because of its stamp. Oncegate takes another stamp. If none will do, the client gets an
-// error after which it tries again, and its retry is stored.
+// The broker refuses a batch because of its stamp. Oncegate takes another stamp. If the broker takes no stamp at all,
+// the batch goes without one.
 func TestErrorsAboutTheStampStayInside(t *testing.T) {
 	t.Parallel()
 	for _, code := range []int16{31, 43, 48, 49, 90, 120} {
@@ -179,10 +179,11 @@ func TestErrorsAboutTheStampStayInside(t *testing.T) {
 				})
 				got := c.Produce(req)[0]
 				if code == 31 || code == 43 {
-					Expect(t, "error", got.Code, wire.NotEnoughReplicas)
+					Expect(t, "without a stamp", got, Answer{})
 				}
 				if code == 43 { // the topic is remembered
-					c = r.Dial(t)
+					Expect(t, "another client", r.Dial(t).Produce(req), []Answer{{0, 0, 1}})
+					Expect(t, "unprotected", r.Stats().Unprotected.Load(), 1)
 				}
 				for tries := 0; got.Code == wire.NotEnoughReplicas && tries < 2; tries++ {
 					got = c.Produce(req)[0]

@@ -20,6 +20,12 @@ import (
 // BacklogAfter is how long a client's requests must have been waiting before Oncegate checks for a close.
 const BacklogAfter = 100 * time.Millisecond
 
+// minHiding is the least backlog that can hide a close, in bytes. With less, the client's kernel could still send.
+const minHiding = 8 << 10
+
+// mayHideClose reports whether so many requests are unread that a close may wait behind them.
+func (s *Session) mayHideClose() bool { return peer.Unread(s.socket) >= minHiding }
+
 // hasBacklog reports whether the socket has had unread requests for BacklogAfter.
 func (o *outbox) hasBacklog(now int64) bool {
 	if now-o.caughtUp.Load() < int64(BacklogAfter) {

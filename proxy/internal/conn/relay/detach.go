@@ -91,7 +91,7 @@ func (s *Session) askAnyBroker(request []byte) ([]byte, error) {
 	deadline := time.Now().Add(s.pipe.Writers().Patience())
 	var pauses backoff.Pauses
 	for {
-		resp, err := s.cfg.Cluster.Ask(req, false)
+		resp, err := s.cfg.Cluster.AskAs(string(h.ClientID), req, false)
 		if err == nil && !s.client.SameCluster() {
 			return nil, errOtherCluster
 		}

@@ -12,10 +12,15 @@ import (
 
 // This file ends a session. The kernel resets a closed connection if requests are unread, or if more
 // arrive. Many clients then drop the responses that they have not read yet, and send those batches
-// again. So Oncegate only half-closes the connection until the client has read its responses.
+// again. kafka-python also drops those that it reads together with an orderly end. So Oncegate keeps the connection open
+// until a producer has read its responses.
 
 // HalfCloseTimeout is how long a client gets to read its last responses.
 const HalfCloseTimeout = time.Second
+
+// readGrace is how long the end of a connection waits after the client has read its responses. It may still be in the
+// loop that has read them.
+const readGrace = 50 * time.Millisecond
 
 // halfClose ends a session whose upstream connection has ended with cause. It closes or resets the whole
 // client connection where a half-close is impossible or would do harm.
@@ -25,10 +30,12 @@ func (s *Session) halfClose(cause error) {
 	s.out.recordDisconnect(allBytes) // first, since closing may write; see peer.Cut
 	half, canHalf := s.socket.(peer.HalfCloser)
 	unread := s.out.produced.Load() && s.out.mayHaveUnread()
+	isReading := unread || s.out.produced.Load() && s.out.hasJustWritten()
 	s.mu.Lock()
 	usesAcks0 := s.up.renewal.usesAcks0
 	s.mu.Unlock()
 	switch {
+	case isReading && canHalf && !usesAcks0: // the end follows in linger
 	case !unread && (peer.IsReset(cause) || s.up.wasReset.Load()):
 		// Clients treat a reset differently from a close. After a reset at ApiVersions, some try an older version.
 		peer.Reset(s.socket)
@@ -61,13 +68,27 @@ func (o *outbox) mayHaveUnread() bool {
 	return onItsWay || o.s.cfg.Clock.Now()-o.wroteAt.Load() < int64(HalfCloseTimeout/4)
 }
 
+func (o *outbox) hasJustWritten() bool {
+	return o.s.cfg.Clock.Now()-o.wroteAt.Load() < int64(readGrace)
+}
+
 // linger discards what the client still sends, until it has read its responses. A shutdown waits
 // only for producers, since no listener is open meanwhile.
 func (s *Session) linger() {
-	if _, ok := s.socket.(peer.HalfCloser); !ok || !s.out.produced.Load() && s.cfg.Draining.Load() {
+	half, ok := s.socket.(peer.HalfCloser)
+	isProducer := s.out.produced.Load()
+	if !ok || !isProducer && s.cfg.Draining.Load() {
 		return
 	}
-	for until := time.Now().Add(HalfCloseTimeout); s.out.mayHaveUnread() && time.Now().Before(until); {
+	defer half.CloseWrite() // Close alone would reset the connection if another request has come
+	seenUnreadAt := s.out.wroteAt.Load()
+	for until := time.Now().Add(HalfCloseTimeout); time.Now().Before(until); {
+		now := s.cfg.Clock.Now()
+		if s.out.mayHaveUnread() {
+			seenUnreadAt = now
+		} else if !isProducer || now-seenUnreadAt >= int64(readGrace) {
+			return
+		}
 		s.socket.SetReadDeadline(time.Now().Add(5 * time.Millisecond))
 		_, err := io.Copy(io.Discard, s.socket)
 		if !errors.Is(err, os.ErrDeadlineExceeded) {

@@ -91,6 +91,27 @@ func TestNoResetBeforeTheAnswersAreRead(t *testing.T) {
 	wait()
 }
 
+// A producer has not read its last success when Oncegate stops. kafka-python reads until the socket is empty, and drops
+// all that it has read if it meets the end of the connection.
+func TestNoEndBeforeTheAnswersAreRead(t *testing.T) {
+	t.Parallel()
+	r := NewRig(t, Patient)
+	c, req := r.Dial(t), ProduceRequest(9, 1, Plain(0, "a", 7))
+	id := c.Send(req)
+	Eventually(t, "the answer has arrived", func() bool { return peer.Unread(c.Conn) > 0 })
+	s := r.TheSession(t)
+	began := time.Now()
+	wait := beginShutdown(r, t)
+	Eventually(t, "nothing is read any more", s.HalfClosing.Load)
+	time.Sleep(relay.HalfCloseTimeout / 5)
+	if end, ok := peer.Neighbour(c.Conn); ok && end.Closed && time.Since(began) < relay.HalfCloseTimeout {
+		t.Error("the connection has ended before its answer was read")
+	}
+	Expect(t, "answer", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}})
+	c.MustBeClosed()
+	wait()
+}
+
 // A program that wants no answers has written more than Oncegate has taken, and has ended. Oncegate
 // stops, and all that the program has written is stored.
 func TestShutdownBehindABacklogWithoutAcks(t *testing.T) {

@@ -7,6 +7,7 @@ func (s *Session) Watch(now int64, budgetAwaited, roomAwaited bool) {
 	s.watchBroker(now, budgetAwaited)
 	s.watchClient(now, roomAwaited)
 	s.pipe.Writers().Watch(now)
+	s.pipe.NoteBacklog(s.pipe.HasStamped() && s.mayHideClose())
 	s.pace.Watch(s.socket, now)
 }
 

@@ -206,6 +206,20 @@ func (j *job) refuseRecords(a wire.PartitionResponse) {
 	}
 }
 
+// refuseFinally handles any other error that no client retries. The parts behind the job go on.
+func (j *job) refuseFinally(a wire.PartitionResponse) {
+	if j.last.Outcome == core.NotStored {
+		j.refuseRecords(a)
+		return
+	}
+	// The batch may be stored, so it is not halved. Its ids stay pending in their slot.
+	j.isRefused, a.BaseOffset = true, step.UnknownOffset
+	for _, part := range j.w.Parts {
+		j.refuse(part, a)
+		part.Lost = j.last.Lost
+	}
+}
+
 // failureFor gives the job's parts their results after an error. It returns the error for all parts of the partition, if
 // they have to be sent again.
 func (j *job) failureFor(err error) *wire.PartitionResponse {
@@ -229,6 +243,9 @@ func (j *job) failureFor(err error) *wire.PartitionResponse {
 		return nil
 	case j.usesAcks0() && m.Cause != produceerr.NotLeader:
 		j.writeUnchecked(err == errRefused && m.Cause == produceerr.LostReplicas && j.isLastTurn())
+		return nil
+	case err == errRefused && m.BelongsToBatch() && !j.last.Together:
+		j.refuseFinally(a)
 		return nil
 	}
 	for _, part := range j.w.Parts {

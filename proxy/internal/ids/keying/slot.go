@@ -191,7 +191,7 @@ func (j *job) write(to *writer.Job, batch []byte) (produceerr.Response, error) {
 	r := produceerr.Response{Code: a.ErrorCode, Offset: a.BaseOffset, Resent: j.last.Resent, Slot: produceerr.Mixed}
 	m := produceerr.Of(r)
 	if j.last.Together {
-		m = produceerr.Meaning{Outcome: produceerr.Unknown}
+		m = produceerr.Meaning{Outcome: produceerr.Unknown, Retry: produceerr.Always}
 		if j.last.Outcome == core.NotStored {
 			m.Outcome = produceerr.Refused
 		}
@@ -209,7 +209,7 @@ func (j *job) write(to *writer.Job, batch []byte) (produceerr.Response, error) {
 		k.NoteSlotTaken(kb)
 	case m.Outcome == produceerr.Unknown:
 		k.NoteInDoubt(kb, j.last.Lost || j.last.Together)
-	case m.Cause == produceerr.Records || m.Cause == produceerr.Topic:
+	case m.BelongsToBatch():
 		j.store.Free(kb)
 		j.leaveSlot()
 	default:

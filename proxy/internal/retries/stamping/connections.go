@@ -2,6 +2,7 @@ package stamping
 
 import (
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
@@ -68,12 +69,51 @@ func (s *Step) checkNotOvertaken(p *step.Request) (others []otherBroker, err err
 			s.checkForDisconnects(p, check.joined != before)
 			s.cfg.Ends.Look()
 		}
-		others = s.formerBrokers(p)
+		others = s.formerBrokers(p, check.joined != before)
 	}
-	if !newest && s.client.Disconnected.Load() && !p.Acks0 {
+	if !newest && !p.Acks0 && !s.client.Disconnected.Load() {
+		s.awaitClosedNewer(p)
+	}
+	if !newest && !p.Acks0 && s.client.Disconnected.Load() {
 		return nil, ErrOvertaken
 	}
 	return others, nil
+}
+
+// awaitClosedNewer waits until a newer connection of the client has queued its requests, if the client has closed it. A
+// pool sends their retries over any connection, and so p may be one. Only queued requests leave receipts.
+//
+// The newest connection is enough: if any other is closed, it ends with ErrOvertaken.
+func (s *Step) awaitClosedNewer(p *step.Request) {
+	for i := range p.Stamps {
+		at := p.Stamps[i].Place
+		newest := s.cfg.Clients.Find(s.identity.Newest(topics.Partition{Topic: at.Topic, Index: at.Partition}))
+		if at.Client != "" && newest != nil && newest != s.client && newest.Disconnected.Load() {
+			s.set.AwaitReading(newest.Writers.(*writer.Set))
+		}
+	}
+}
+
+// NoteBacklog records whether unread requests may hide the end of the connection. Any goroutine may call it.
+func (s *Step) NoteBacklog(has bool) {
+	s.backlog.Lock()
+	defer s.backlog.Unlock()
+	client := ""
+	if has {
+		client = s.client.Digest()
+	}
+	if client == s.backlog.client {
+		return
+	}
+	s.cfg.Writers.NoteBacklog(s.backlog.client, s.client.Link, false)
+	s.cfg.Writers.NoteBacklog(client, s.client.Link, true)
+	s.backlog.client = client
+}
+
+// notedBacklog is the client for which Config.Writers lists a connection as having a backlog; "" for none.
+type notedBacklog struct {
+	sync.Mutex
+	client string
 }
 
 // disconnectCheck holds the values of Conn.Reads and Writer.Joined at a check for closed connections.
@@ -99,13 +139,14 @@ func (s *Step) checkForDisconnects(p *step.Request, isNewWriter bool) {
 
 // formerBrokers returns the client's connections to other brokers, for each partition of p whose last batch has
 // come over one of them. Two connections to one broker are two programs, so neither waits for the other.
-func (s *Step) formerBrokers(p *step.Request) (all []otherBroker) {
+// isNewWriter is as for checkForDisconnects.
+func (s *Step) formerBrokers(p *step.Request, isNewWriter bool) (all []otherBroker) {
 	for i := range p.Stamps {
 		at := p.Stamps[i].Place
 		if !p.Stamps[i].IsForWriter() {
 			continue
 		}
-		links := s.identity.Moves(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.client.Endpoint)
+		links := s.identity.MovedFrom(topics.Partition{Topic: at.Topic, Index: at.Partition}, s.client.Endpoint, isNewWriter)
 		if carrier := s.carrierIn(at); links == nil && carrier != nil && !s.mayMove(p) { // an earlier request has moved there
 			links = append(links, carrier.Link)
 		}

@@ -285,6 +285,7 @@ func recordFinished(r *receipts.Table, c *stamp.Copy, part *writer.Part) {
 
 // Close is called after the writers are closed.
 func (s *Step) Close() {
+	s.NoteBacklog(false)
 	for at := range s.held {
 		s.cfg.Doubts.release(at, s.set, math.MaxUint64)
 	}

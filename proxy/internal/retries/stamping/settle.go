@@ -64,6 +64,9 @@ func (s *Step) Settle(part *writer.Part) {
 		s.settleFailed(part)
 		return
 	}
+	if part.StampRefusal != wire.None {
+		s.stopStamping(produceerr.OfCode(part.StampRefusal).Cause, part.To.Topic)
+	}
 	offset := part.Response.BaseOffset
 	if part.Origin != core.Filtered {
 		s.watchAcknowledged(part)
@@ -126,9 +129,6 @@ func (s *Step) forClient(a wire.PartitionResponse, to writer.Target) wire.Partit
 	case m.AboutSequences():
 		s.client.Log().Warn("the broker refused a producer id of Oncegate's own; Oncegate takes another one, and the client gets a retriable error", zap.Int16("code", a.ErrorCode))
 		return step.Failure(wire.NotEnoughReplicas)
-	case refusesStamps(m.Cause):
-		s.stopStamping(m.Cause, to.Topic)
-		return step.Failure(wire.NotEnoughReplicas)
 	}
 	if a.Details != nil && a.Details.Brokers != nil {
 		a.Details = s.withOwnAddresses(*a.Details)
@@ -151,14 +151,8 @@ func (s *Step) withOwnAddresses(d wire.Details) *wire.Details {
 	return &d
 }
 
-// refusesStamps reports whether an error may mean that the broker accepts no stamped batch, whatever its
-// producer id.
-func refusesStamps(cause produceerr.Cause) bool {
-	return cause == produceerr.UserStamps || cause == produceerr.TopicStamps
-}
-
-// stopStamping turns stamps off for the connection or the topic, after an error for which refusesStamps is true.
-// The client's retry is then forwarded unchanged, and gets the broker's own response.
+// stopStamping turns stamps off for the connection or the topic, after the broker has refused a batch with its stamp,
+// and stored it without.
 func (s *Step) stopStamping(cause produceerr.Cause, topic uint32) {
 	switch cause {
 	case produceerr.UserStamps:

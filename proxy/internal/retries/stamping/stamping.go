@@ -60,7 +60,8 @@ type Step struct {
 	identity   *writers.Writer // the client that the connection belongs to; nil before its first request
 	lastCheck  disconnectCheck // see checkNotOvertaken
 	soleWriter soleWriter      // the last partition for which registerWrite has found no other connection
-	askedAhead bool            // AskAhead was called for all batches of this request
+	backlog    notedBacklog
+	askedAhead bool // AskAhead was called for all batches of this request
 
 	logStarts func() ask.Offsets // waits for the log start offsets that AskAhead has asked for last
 

@@ -21,7 +21,12 @@ type Writer struct {
 	mu       sync.Mutex
 	writes   map[topics.Partition]writing
 	carriers map[topics.Partition]dedup.Link
+	backlogs map[dedup.Link]bool // see Table.NoteBacklog
 }
+
+// crowd is the number of a partition's connections above which no request looks at all of them. They then belong to
+// many equal programs, such as pods behind one address. A request must cost the same however many there are.
+const crowd = 32
 
 // Plain reports whether the client has written without a producer id.
 func (w *Writer) Plain() bool { return w.plain.Load() }
@@ -33,10 +38,11 @@ func (w *Writer) Joined() uint64 { return w.joined.Load() }
 // writing holds the connections over which a client writes to a partition without a producer
 // id.
 type writing struct {
-	newest dedup.Link
-	others []dedup.Link // older ones; some may be closed
-	broker any          // the broker of the last write; known only while others is not empty
-	listed int64        // when Beside has last returned the connections
+	newest   dedup.Link
+	others   []dedup.Link // older ones, in ascending order; some may be closed
+	wereOpen int          // how many others were left when the closed ones were last removed
+	broker   any          // the broker of the last write; known only while others is not empty
+	listed   int64        // when Beside has last returned the connections
 }
 
 // Table holds the clients that have a connection, and those that may have one. A connection is
@@ -133,11 +139,12 @@ func (w *Writer) Begins(link dedup.Link, to topics.Partition, open func(dedup.Li
 			clear(w.writes)
 			w.joined.Add(1) // an overlap in a forgotten partition would not be counted
 		}
-	case at.newest != link && !slices.Contains(at.others, link):
-		at.others = slices.DeleteFunc(append(at.others, min(at.newest, link)), closed)
+	case at.newest != link && !at.hasOther(link):
+		at.addOther(min(at.newest, link), closed)
 		w.joined.Add(1)
-	case closed(at.others[0]):
-		at.others = slices.DeleteFunc(at.others, closed)
+	}
+	for len(at.others) > 0 && closed(at.others[0]) {
+		at.others = at.others[1:]
 	}
 	if len(at.others) == 0 {
 		at.broker = nil
@@ -147,9 +154,41 @@ func (w *Writer) Begins(link dedup.Link, to topics.Partition, open func(dedup.Li
 	return at.newest == link, len(at.others) == 0
 }
 
-// Moves records the broker through which the client writes to a partition. If the broker may have
-// changed, it returns the partition's connections. Brokers are compared with ==.
+func (at *writing) hasOther(link dedup.Link) bool {
+	_, found := slices.BinarySearch(at.others, link)
+	return found
+}
+
+// addOther adds a connection. In a crowd, it removes the closed ones only if their number may have doubled the list.
+func (at *writing) addOther(link dedup.Link, closed func(dedup.Link) bool) {
+	i, _ := slices.BinarySearch(at.others, link)
+	at.others = slices.Insert(at.others, i, link)
+	if at.wereOpen <= crowd || len(at.others) >= 2*at.wereOpen {
+		at.others = slices.DeleteFunc(at.others, closed)
+		at.wereOpen = len(at.others)
+	}
+}
+
+func (at *writing) all() []dedup.Link { return append(slices.Clone(at.others), at.newest) }
+
+// Newest returns the newest connection that has written to a partition, or 0.
+func (w *Writer) Newest(to topics.Partition) dedup.Link {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.writes[to].newest
+}
+
+// Moves is MovedFrom for a connection that is new to the partition.
 func (w *Writer) Moves(to topics.Partition, broker any) []dedup.Link {
+	return w.MovedFrom(to, broker, true)
+}
+
+// MovedFrom records the broker through which the client writes to a partition. If the broker may have
+// changed, it returns the partition's connections. Brokers are compared with ==.
+//
+// After an election, some programs of a crowd stay with the old broker for minutes. So the broker changes with every other
+// request, and only a connection that is new to the partition counts as a move.
+func (w *Writer) MovedFrom(to topics.Partition, broker any, isNew bool) []dedup.Link {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at := w.writes[to]
@@ -158,21 +197,53 @@ func (w *Writer) Moves(to topics.Partition, broker any) []dedup.Link {
 	}
 	at.broker = broker
 	w.writes[to] = at
-	return append(slices.Clone(at.others), at.newest)
+	if len(at.others) > crowd && !isNew {
+		return nil
+	}
+	return at.all()
 }
 
-// Beside returns the connections that write to a partition, if there are several. Unless always is set,
-// it returns nil until pause has passed since it last returned them.
-func (w *Writer) Beside(to topics.Partition, always bool, now, pause int64) []dedup.Link {
+// Beside returns the connections that write to a partition, if there are several. Of a crowd, it returns only those
+// with a backlog. Unless always is set, it returns nil until pause has passed since it last returned them.
+func (w *Writer) Beside(to topics.Partition, always bool, now, pause int64) (links []dedup.Link) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at := w.writes[to]
+	pause *= int64(1 + len(w.backlogs)/crowd) // so that the checks take the same share of the time
 	if len(at.others) == 0 || !always && now-at.listed < pause {
 		return nil
 	}
 	at.listed = now
 	w.writes[to] = at
-	return append(slices.Clone(at.others), at.newest)
+	if len(at.others) <= crowd {
+		return at.all()
+	}
+	for link := range w.backlogs {
+		if link == at.newest || at.hasOther(link) {
+			links = append(links, link)
+		}
+	}
+	return links
+}
+
+// NoteBacklog records whether a client's connection has so many unread requests that they may hide its end.
+func (ws *Table) NoteBacklog(client string, link dedup.Link, has bool) {
+	ws.mu.Lock()
+	w := ws.all[client]
+	ws.mu.Unlock()
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !has {
+		delete(w.backlogs, link)
+		return
+	}
+	if w.backlogs == nil {
+		w.backlogs = make(map[dedup.Link]bool)
+	}
+	w.backlogs[link] = true
 }
 
 // Carries records that a connection has queued a batch with acks=0.

@@ -33,3 +33,35 @@ func TestWritersOfAPartition(t *testing.T) {
 		}
 	}
 }
+
+// However many connections write to a partition, a request looks at few of them. It finds the one with a backlog.
+func TestRequestsOfACrowd(t *testing.T) {
+	const count, backlogged = 5000, dedup.Link(77)
+	var table Table
+	w, at, looks := table.Joins("a"), topics.Partition{}, 0
+	isOpen := func(dedup.Link) bool { looks++; return true }
+	request := func(link dedup.Link, broker any, isNew bool) {
+		w.Begins(link, at, isOpen)
+		looks += len(w.Beside(at, isNew, int64(link), 1)) + len(w.MovedFrom(at, broker, isNew))
+	}
+	for link := range dedup.Link(count) {
+		request(link+1, "old", true)
+	}
+	for link := range dedup.Link(count) { // after an election, every other one has moved
+		request(link+1, link%2 == 0, false)
+	}
+	if looks > 5*2*count {
+		t.Errorf("%d requests have looked at %d connections", 2*count, looks)
+	}
+	table.NoteBacklog("a", backlogged, true)
+	if got := w.Beside(at, true, 0, 1); len(got) != 1 || got[0] != backlogged {
+		t.Errorf("beside a new connection: %v", got)
+	}
+	table.NoteBacklog("a", backlogged, false)
+	if got := w.Beside(at, true, 0, 1); got != nil {
+		t.Errorf("after the backlog: %v", got)
+	}
+	if _, alone := w.Begins(count, at, func(dedup.Link) bool { return false }); !alone {
+		t.Error("the others are closed, and the last one is not alone")
+	}
+}

@@ -14,9 +14,11 @@
 //   - After an error, nothing is sent until all batches in flight have their responses. Then the oldest one decides.
 //     Only if the client has to follow the leader by itself, it gets each error as it comes.
 //   - If a batch is written under a new epoch, so are all after it.
-//   - If the client gets a retriable error, all its parts get it.
+//   - If the client gets a retriable error, all its parts get it. A final error belongs to the batch that got it.
+//   - Acks belong to a batch. Parts with different acks are not joined, and only a batch with acks=0 is ever lowered.
 //
-// send.go decides what is sent, and settle.go what a response means. Under a rule, a filter comes first; see filter.go.
+// send.go decides what is sent, settle.go what a response means, and refusals.go what follows if the broker refuses a
+// batch. leaderless.go says how long a writer waits for a leader. Under a rule, a filter comes first; see filter.go.
 //
 // The package is a pure core: no sockets, goroutines, locks or clock. Times are nanoseconds on the caller's clock.
 // The rules are the dialogues in testdata.
@@ -63,6 +65,9 @@ type Part[T any] struct {
 	Records    int32
 	Bytes      int
 	Compressed bool
+	// Acks is what the part is sent with. Acks0 is set if its client has asked for acks=0, and so never learns of an error.
+	Acks  int16
+	Acks0 bool
 	// Remembered is the time until which a broker surely keeps the producer's state, if this is its last batch.
 	Remembered int64
 	// MaxParts limits the parts of a batch that contains this one. Zero means no limit.
@@ -77,6 +82,10 @@ type Part[T any] struct {
 type Sequence struct {
 	next   Stamp
 	usable bool // next follows the last batch that was sent; otherwise a new epoch is needed
+	// mayRecur is set if a batch of this epoch may reach the broker later: as a delayed copy, or with its client's retry.
+	// Another producer id then takes the place of the next epoch. Redpanda does not fence an older epoch, but compares
+	// its sequence numbers with those of the newer one. It would acknowledge one batch for storing the other.
+	mayRecur bool
 
 	// Until trustedUntil, the leader is known to have state for the producer id and the epoch of trusted.
 	trusted      Stamp
@@ -100,6 +109,11 @@ const (
 type batch[R any] struct {
 	Batch
 	remembered int64
+	acks0      bool
+
+	// These change how the batch is sent again. No other batch inherits them.
+	isLowered    bool  // it goes with acks=1
+	stampRefusal int16 // if it is not 0, the batch has got this error with its stamp, and goes without
 
 	progress progress
 	ticket   Ticket
@@ -142,6 +156,9 @@ type Writer[T, R any] struct {
 	// Retries says whether the writer sends a batch again after a leader change or a broken connection.
 	// Otherwise all parts fail.
 	Retries bool
+	// TrustsOffsets says whether a former leader's error without an offset counts as "not stored"; see
+	// produceerr.Response.IsTurnedAway.
+	TrustsOffsets bool
 	// Serial limits the batches in flight to one.
 	Serial bool
 	// Patience is added to the time after which a batch is overdue.
@@ -159,13 +176,14 @@ type Writer[T, R any] struct {
 	// told is an error that the client has got for some parts. The others get it when their outcomes are known.
 	told *Response[R]
 
-	isCrowded  bool // the client has had more parts unanswered than can be in flight
-	searching  bool
-	failing    bool // the client has got a retriable error, and no success since
-	refusedIDs int  // producer ids that the brokers have refused since the last success
-	needsID    bool
-	tickets    Ticket
-	lastSentAt int64
+	isCrowded     bool // the client has had more parts unanswered than can be in flight
+	lacksReplicas bool // see LacksReplicas
+	searching     bool
+	failing       bool // the client has got a retriable error, and no success since
+	refusedIDs    int  // producer ids that the brokers have refused since the last success
+	needsID       bool
+	tickets       Ticket
+	lastSentAt    int64
 
 	answers []Answer[T, R]
 }
@@ -195,6 +213,9 @@ func (w *Writer[T, R]) InFlight() (n int) {
 // IsFailing reports whether the client has got a retriable error, and no success since. Errors then pass at once.
 func (w *Writer[T, R]) IsFailing() bool { return w.failing }
 
+// LacksReplicas reports whether the last batch that was not lowered has found too few replicas.
+func (w *Writer[T, R]) LacksReplicas() bool { return w.lacksReplicas }
+
 // RoundTrip returns how long the leader usually takes for a batch, or 0.
 func (w *Writer[T, R]) RoundTrip() int64 { return w.roundTrip }
 
@@ -210,7 +231,7 @@ func (w *Writer[T, R]) Need() Need {
 		return Filter
 	case w.usable || waiting[0].Origin != Fresh:
 		return Nothing
-	case w.needsID:
+	case w.needsID || w.mayRecur:
 		return ProducerID
 	}
 	return Epoch
@@ -218,7 +239,8 @@ func (w *Writer[T, R]) Need() Need {
 
 // Begin gives the writer a new epoch, or a new producer id.
 func (w *Writer[T, R]) Begin(producerID int64, epoch int16) {
-	w.next, w.usable, w.needsID = Stamp{ProducerID: producerID, Epoch: epoch}, true, false
+	w.next, w.usable = Stamp{ProducerID: producerID, Epoch: epoch}, true
+	w.needsID, w.mayRecur = false, false
 }
 
 // EndEpoch makes the next batch wait for those in flight, and take a new epoch.

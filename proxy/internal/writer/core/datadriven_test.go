@@ -18,17 +18,19 @@ func TestRules(t *testing.T) {
 }
 
 type dialogue struct {
-	w     Writer[string, struct{}]
-	now   int64
-	id    int64
-	epoch int16
-	out   []string
+	w          Writer[string, struct{}]
+	now        int64
+	id         int64
+	epoch      int16
+	leaderless Leaderless
+	out        []string
 }
 
 var (
 	codes = map[string]int16{
 		"NONE": 0, "NOT_LEADER_OR_FOLLOWER": 6, "MESSAGE_TOO_LARGE": 10, "NOT_ENOUGH_REPLICAS": 19,
 		"OUT_OF_ORDER_SEQUENCE_NUMBER": 45, "UNKNOWN_PRODUCER_ID": 59, "INVALID_RECORD": 87,
+		"UNKNOWN_SERVER_ERROR": -1, "UNKNOWN_TOPIC_OR_PARTITION": 3, "UNSUPPORTED_FOR_MESSAGE_FORMAT": 43, "POLICY_VIOLATION": 44,
 	}
 	outcomes = map[Outcome]string{Stored: "stored", NotStored: "not stored", InDoubt: "in doubt", Unstamped: "waits again"}
 )
@@ -42,10 +44,14 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	switch td.Cmd {
 	case "new":
 		*d = dialogue{id: 7, epoch: -1}
-		d.w.Retries = !td.HasArg("no-retries")
+		d.w.Retries, d.w.TrustsOffsets = !td.HasArg("no-retries"), td.HasArg("no-retries")
 	case "part", "inherit":
 		for i, name := range strings.Fields(td.Input) {
-			p := Part[string]{Of: name, Records: 1, Bytes: number("bytes", 100), Remembered: alwaysRemembers}
+			p := Part[string]{Of: name, Records: int32(number("records", 1)), Bytes: number("bytes", 100), Remembered: alwaysRemembers}
+			p.Acks = int16(number("acks", -1))
+			if p.Acks == 0 {
+				p.Acks, p.Acks0 = -1, true
+			}
 			if td.HasArg("old") {
 				p.Remembered = 0
 			}
@@ -70,7 +76,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 			d.out = append(d.out, "find the leader")
 		}
 	case "put":
-		d.w.Put(Part[string]{Of: "slot", Records: 1, Stamp: Stamp{9, 0, int32(number("seq", 0))}})
+		d.w.Put(Part[string]{Of: "slot", Acks: -1, Acks0: number("acks", -1) == 0, Records: 1, Stamp: Stamp{9, 0, int32(number("seq", 0))}})
 	case "release":
 		outcomeOf := make(map[string]Outcome)
 		for key, o := range map[string]Outcome{"stored": Stored, "refused": NotStored, "passed": Unstamped} {
@@ -83,6 +89,16 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		if td.HasArg("fail") {
 			d.w.Fail(response{Code: 7})
 		}
+	case "denied":
+		d.leaderless.Denied(int32(number("by", 0)), d.now)
+	case "metadata":
+		d.leaderless.Named(int32(number("leader", NoLeader)), d.now)
+		parts := Waiting{Acks0: number("acks", -1) == 0, HaveKeys: func() bool { return !td.HasArg("keyless") }}
+		others := Others{InTopic: td.HasArg("others-lead"), OnConnection: td.HasArg("others-wait"), AreHeldUp: td.HasArg("others-wait")}
+		if d.leaderless.MustFail(parts, others, d.now) {
+			return "the client gets an error"
+		}
+		return "the writer waits"
 	case "fail":
 		d.w.Fail(response{Code: 7})
 	case "found":
@@ -103,6 +119,9 @@ func (d *dialogue) goOn() {
 			line += " by the filter"
 		} else if a.Outcome == Stored {
 			line += fmt.Sprint(" at ", a.Response.Offset+int64(a.Before))
+			if a.StampRefusal != 0 {
+				line += ", so the broker refuses stamps"
+			}
 		} else if a.Response.Code != 0 {
 			line += fmt.Sprint(", error ", a.Response.Code)
 		}
@@ -141,6 +160,14 @@ func (d *dialogue) goOn() {
 			line += " " + p.Of
 		}
 		s := plan.Parts[0].Stamp
-		d.out = append(d.out, fmt.Sprintf("%s as %d/%d/%d", line, s.ProducerID, s.Epoch, s.First))
+		if plan.Bare {
+			line += " without a stamp"
+		} else {
+			line += fmt.Sprintf(" as %d/%d/%d", s.ProducerID, s.Epoch, s.First)
+		}
+		if plan.Acks != -1 {
+			line += fmt.Sprint(" with acks=", plan.Acks)
+		}
+		d.out = append(d.out, line)
 	}
 }

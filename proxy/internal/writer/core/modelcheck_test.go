@@ -18,23 +18,32 @@ func (s small) check() model.Result {
 }
 
 var (
-	faulty     = small{parts: 4, faults: 3}
-	restarting = small{parts: 4, faults: 2, restarts: 1}
-	forgetful  = small{parts: 4, faults: 1, losses: 2}
-	refusing   = small{parts: 4, faults: 2, invalid: 2}
-	blaming    = small{parts: 4, faults: 2, invalid: 3, blames: true}
-	killed     = small{parts: 4, faults: 1, kills: 1, restarts: 1}
-	writeOnly  = small{parts: 4, faults: 1, restarts: 1, unreadable: true}
-	forgets    = small{parts: 4, faults: 1, losses: 1, invalid: 2}
-	ruled      = small{parts: 4, faults: 3, restarts: 1, ruled: 0b11111}
-	mixed      = small{parts: 4, faults: 2, invalid: 2, blames: true, ruled: 0b11011}
-	halving    = small{parts: 4, faults: 1, invalid: 3, ruled: 0b11111}
-	told       = small{parts: 4, faults: 2, kills: 1, losses: 1, ownLogin: true}
-	wide       = small{parts: 7, restarts: 1}
+	faulty      = small{parts: 4, faults: 3}
+	restarting  = small{parts: 4, faults: 2, restarts: 1}
+	forgetful   = small{parts: 4, faults: 1, losses: 2}
+	refusing    = small{parts: 4, faults: 2, invalid: 2}
+	blaming     = small{parts: 4, faults: 2, invalid: 3, blames: true}
+	killed      = small{parts: 4, faults: 1, kills: 1, restarts: 1}
+	writeOnly   = small{parts: 4, faults: 1, restarts: 1, unreadable: true}
+	forgets     = small{parts: 4, faults: 1, losses: 1, invalid: 2}
+	ruled       = small{parts: 4, faults: 3, restarts: 1, ruled: 0b11111}
+	mixed       = small{parts: 4, faults: 2, invalid: 2, blames: true, ruled: 0b11011}
+	halving     = small{parts: 4, faults: 1, invalid: 3, ruled: 0b11111}
+	told        = small{parts: 4, faults: 2, kills: 1, losses: 1, ownLogin: true}
+	mixedAcks   = small{parts: 4, faults: 2, acks: "1a1aa"}
+	lowering    = small{parts: 4, faults: 3, acks: "00a0a"}
+	final       = small{parts: 4, finals: 2, losses: 1}
+	finalLate   = small{parts: 4, finals: 1, faults: 1}
+	otherCodec  = small{parts: 4, faults: 1, invalid: 2, invalidCode: codeFormat}
+	unstampable = small{parts: 4, faults: 1, noStamps: true}
+	redpanda    = small{parts: 4, faults: 2, restarts: 1, redpanda: true}
+	unfenced    = small{parts: 4, faults: 2, redpanda: true, ownLogin: true}
+	wide        = small{parts: 7, restarts: 1}
 )
 
 // Each success has its record at its offset. No part is stored twice, unless the broker forgets the producer or the
-// log can't be read. The last copies are in the client's order. And each part gets an answer.
+// log can't be read. The last copies are in the client's order. No part is acknowledged with less than its acks, or gets a
+// final error that is meant for another batch. And each part gets an answer.
 func TestModelCheck_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
@@ -43,6 +52,9 @@ func TestModelCheck_Slow(t *testing.T) {
 		"a kill": killed, "a full window": wide, "no READ": writeOnly, "an invalid part and a lost state": forgets,
 		"a rule": ruled, "parts with and without ids": mixed, "an invalid part under a rule": halving,
 		"a client's own login": told,
+		"acks=1 and acks=all":  mixedAcks, "acks=0 and acks=all": lowering, "final errors": final, "a final error and a fault": finalLate,
+		"a codec that the broker lacks": otherCodec, "a broker that takes no stamps": unstampable,
+		"Redpanda": redpanda, "Redpanda and a client's own login": unfenced,
 	}
 	for name, s := range worlds {
 		if *full {
@@ -69,6 +81,12 @@ func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
 		"a stored batch stays before an older one":         with(forgetful, storedStays),
 		"a slot in doubt gets other records":               with(ruled, slotUsedAgain),
 		"a refusal counts for all parts of a slot":         with(halving, refusalForAll),
+		"acks=all is joined to acks=1":                     with(mixedAcks, acksJoined),
+		"a writer stays at acks=1":                         with(lowering, acksStayLow),
+		"a final error fails all parts":                    with(final, finalForAll),
+		"a batch is halved that may be stored":             with(finalLate, halvedInDoubt),
+		"the epoch is raised above a batch in doubt":       with(unfenced, epochRaised),
+		"an error without an offset is taken for proof":    with(redpanda, offsetIsProof),
 	}
 	for name, s := range bugs {
 		if r := s.check(); r.Fault == "" {

@@ -1,6 +1,9 @@
 package core
 
-import "github.com/oncegate/oncegate/internal/kafka/sequence"
+import (
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
+)
 
 const millisecond = 1_000_000
 
@@ -26,6 +29,10 @@ const (
 	lingersPerTrip = 40
 )
 
+// MaxSequence is the sequence number from which no further batch begins. Some versions of Redpanda refuse a batch whose
+// sequence numbers wrap at 2³¹.
+const MaxSequence = 1 << 30
+
 // Ticket names one attempt to write a batch.
 type Ticket uint64
 
@@ -35,6 +42,9 @@ type Plan[T any] struct {
 	Parts []Part[T]
 	// Again is set if the batch has been sent before. It must have the same bytes as then.
 	Again bool
+	// Acks is for the batch's request. Bare is set if the batch must be sent without its stamp.
+	Acks int16
+	Bare bool
 	// NotBefore is set if Parts is nil, and only time has to pass.
 	NotBefore int64
 
@@ -57,10 +67,15 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 	}
 	parts := w.parts.all()[at:]
 	if next < len(w.batches) {
-		if flying > 0 && !w.mayFollow(w.batches[next].Stamp, now) {
+		b := &w.batches[next]
+		if flying > 0 && !w.mayFollow(b.Stamp, now) {
 			return Plan[T]{}
 		}
-		return Plan[T]{Parts: parts[:w.batches[next].Parts], Again: true, batch: next}
+		plan := Plan[T]{Parts: parts[:b.Parts], Again: true, Acks: parts[0].Acks, Bare: b.isBare(), batch: next}
+		if b.isLowered {
+			plan.Acks = 1
+		}
+		return plan
 	}
 	if len(parts) == 0 || len(w.batches) == MaxInFlight || parts[0].Origin == Filtered || parts[0].Origin == Fresh && !w.usable {
 		return Plan[T]{}
@@ -69,7 +84,7 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 		return Plan[T]{}
 	}
 	if parts[0].Origin != Fresh {
-		return Plan[T]{Parts: parts[:joinedBefore(parts)], batch: next}
+		return Plan[T]{Parts: parts[:joinedBefore(parts)], Acks: parts[0].Acks, batch: next}
 	}
 	// A broker serves one request of a connection at a time. If the batches left together, all later parts
 	// would wait for a whole round trip. But many clients send no more than five, and then have no later parts.
@@ -83,7 +98,7 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 	if isPaced && !isFull {
 		return Plan[T]{NotBefore: notBefore}
 	}
-	return Plan[T]{Parts: parts[:n], batch: next}
+	return Plan[T]{Parts: parts[:n], Acks: parts[0].Acks, batch: next}
 }
 
 func (w *Writer[T, R]) stampOf(p *Part[T]) Stamp {
@@ -140,11 +155,16 @@ func (w *Writer[T, R]) joinable(parts []Part[T]) (n int, isFull bool) {
 			maxParts = min(maxParts, p.MaxParts)
 		}
 		bytes += p.Bytes
-		if n > 0 && (p.Origin != parts[0].Origin || n >= maxParts || bytes > limit) {
+		if n > 0 && (!p.isLike(&parts[0]) || n >= maxParts || bytes > limit) {
 			break
 		}
 	}
 	return n, n < len(parts) || bytes > limit/2
+}
+
+// isLike reports whether two parts may share a batch. A batch has only one value of acks.
+func (p *Part[T]) isLike(other *Part[T]) bool {
+	return p.Origin == other.Origin && p.Acks == other.Acks && p.Acks0 == other.Acks0
 }
 
 // joinedBefore returns how many of some stamped parts were in one batch with the first.
@@ -172,7 +192,10 @@ func halve[T any](parts []Part[T]) {
 // batch's. The caller must pass the ticket to Respond.
 func (w *Writer[T, R]) Send(plan Plan[T], now int64) Ticket {
 	if plan.Again {
-		w.batches[plan.batch].resent = true
+		b := &w.batches[plan.batch]
+		// The partition exists after all. So a broker that did not know it may have led it until just after the append.
+		b.inDoubt = b.inDoubt || b.meaning().Cause == produceerr.NoTopic
+		b.resent = true
 	} else {
 		w.batches = append(w.batches, w.newBatch(plan.Parts))
 		w.stamped += len(plan.Parts)
@@ -186,6 +209,7 @@ func (w *Writer[T, R]) Send(plan Plan[T], now int64) Ticket {
 
 func (w *Writer[T, R]) newBatch(parts []Part[T]) (b batch[R]) {
 	b.Stamp, b.Origin, b.Parts = w.stampOf(&parts[0]), parts[0].Origin, len(parts)
+	b.acks0 = parts[0].Acks0
 	b.inDoubt = b.Origin == Inherited
 	b.resent = b.inDoubt
 	for i := range parts {
@@ -197,8 +221,8 @@ func (w *Writer[T, R]) newBatch(parts []Part[T]) (b batch[R]) {
 		b.Records += p.Records
 		b.remembered = max(b.remembered, p.Remembered)
 	}
+	if w.next.First >= MaxSequence {
+		w.usable = false
+	}
 	return b
 }
-
-// LastSentAt returns when the last batch was sent.
-func (w *Writer[T, R]) LastSentAt() int64 { return w.lastSentAt }

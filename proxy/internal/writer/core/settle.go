@@ -40,6 +40,8 @@ type Answer[T, R any] struct {
 	Resent   bool        // the batch was sent more than once
 	Together bool        // all parts have failed with this error
 	Filtered bool        // the outcome is the filter's, and there is no Response
+	// StampRefusal is set if the part is stored without its stamp. It is the error that it has got with the stamp.
+	StampRefusal int16
 }
 
 // Answers returns the outcomes since its last call. The slice is valid until the next change.
@@ -61,12 +63,16 @@ func (w *Writer[T, R]) Respond(t Ticket, r Response[R], now int64) (seekLeader b
 	}
 	b := &w.batches[at]
 	b.response = r
+	w.mayRecur = w.mayRecur || r.Lost && b.Origin == Fresh
+	if !b.isLowered {
+		w.lacksReplicas = produceerr.LacksReplicas(r.Code)
+	}
 	switch m := b.meaning(); m.Outcome {
 	case produceerr.Stored:
 		b.progress, b.response.Offset = stored, m.Offset
 		w.noteSuccess(b, now)
 	case produceerr.Unknown:
-		b.inDoubt = b.inDoubt || !b.isTurnedAway()
+		b.inDoubt = b.inDoubt || !(w.TrustsOffsets && b.isTurnedAway())
 		fallthrough
 	default:
 		seekLeader = w.willRetry(&r) && !slices.ContainsFunc(w.batches, func(other batch[R]) bool {
@@ -83,7 +89,7 @@ func (b *batch[R]) meaning() produceerr.Meaning {
 	r := produceerr.Response{Code: b.response.Code, Offset: b.response.Offset}
 	switch {
 	case b.response.Lost:
-		return produceerr.Meaning{Offset: -1}
+		return produceerr.Meaning{Offset: -1, Retry: produceerr.Always}
 	case b.Origin == Claimed:
 		r.Slot = produceerr.Mixed
 	}
@@ -101,7 +107,9 @@ func (w *Writer[T, R]) willRetry(r *Response[R]) bool {
 }
 
 func (w *Writer[T, R]) noteSuccess(b *batch[R], now int64) {
-	w.trusted, w.trustedUntil = b.Stamp, b.remembered
+	if !b.isBare() {
+		w.trusted, w.trustedUntil = b.Stamp, b.remembered
+	}
 	// One slow response must not count for long, so the estimate rises slowly.
 	took := max(1, now-b.sentAt)
 	if w.roundTrip > 0 {
@@ -124,6 +132,8 @@ func (w *Writer[T, R]) settle() {
 			w.Fail(*w.told)
 		case w.told != nil:
 			w.failOldest(*w.told)
+		case b.progress == stored && b.isLowered && b.Origin == Claimed:
+			w.answerOldest(InDoubt) // only the leader has it, so its ids must not count as stored
 		case b.progress == stored:
 			w.failing, w.refusedIDs = false, 0
 			w.answerOldest(Stored)
@@ -139,34 +149,37 @@ func (w *Writer[T, R]) settle() {
 	}
 }
 
-// maxRefusedIDs is how many producer ids in a row the brokers may refuse before the client gets an error.
-const maxRefusedIDs = 3
-
 // decide handles the oldest batch, which has failed. Nothing is in flight.
 func (w *Writer[T, R]) decide(b *batch[R]) {
 	m := b.meaning()
-	isRefusal := m.Cause == produceerr.Records || m.Cause == produceerr.Topic
 	switch {
+	case b.needsLowering():
+		w.lower()
 	case w.willRetry(&b.response):
 		w.rewind()
 	case b.Origin == Claimed:
 		w.learnLimit(b)
 		w.answerOldest(b.outcome())
-	case !isRefusal && !m.AboutSequences():
+	case w.sparesAcks0(b):
+		w.refuse(b)
+	case !m.BelongsToBatch() && !m.AboutSequences():
 		w.Fail(b.response)
 	case b.Origin == Refill:
 		w.answerOldest(InDoubt)
-	case b.inDoubt && b.searched == 0: // the error is about this attempt, not about the earlier ones
+	case b.Origin == Fresh && m.BelongsToBatch() && m.Outcome == produceerr.Unknown:
+		w.refuse(b) // it may be stored, so no part of it is sent again
+	case b.inDoubt && b.searched == 0 && !b.isBare(): // the error is about this attempt, not about the earlier ones
 		w.searching = true
 	case b.Origin == Inherited:
 		w.answerOldest(b.outcome())
 	case m.AboutSequences():
 		w.refuseStamp(b)
-	case b.Parts > 1 && m.Cause == produceerr.Records:
+	case m.MayRefuseStamps() && !b.isBare():
+		w.tryBare(b)
+	case w.mayHalve(b):
 		w.refuseJoined(b)
 	default:
-		w.usable = false
-		w.answerOldest(b.outcome())
+		w.refuse(b)
 	}
 }
 
@@ -189,74 +202,10 @@ func (w *Writer[T, R]) rewind() {
 	}
 }
 
-// refuseStamp handles an error about the producer id, the epoch or the sequence number of the oldest batch.
-func (w *Writer[T, R]) refuseStamp(b *batch[R]) {
-	// A broker takes the first batch of any new epoch, unless it has something against the producer id.
-	if b.Stamp.First == 0 && !b.inDoubt || b.meaning().Cause == produceerr.ProducerID {
-		w.needsID = true
-		w.refusedIDs++
-	}
-	if w.refusedIDs >= maxRefusedIDs {
-		w.Fail(b.response)
-		return
-	}
-	w.unstamp()
-}
-
-// refuseJoined handles the refusal of the oldest batch, which only some of its parts may deserve. The parts that the
-// broker blames get the error. If it blames none, the batch is halved until the part to blame goes alone.
-func (w *Writer[T, R]) refuseJoined(b *batch[R]) {
-	refused, parts := *b, w.parts.all()[:b.Parts]
-	isBlamed := func(p *Part[T]) bool {
-		return slices.ContainsFunc(refused.response.Invalid, func(i int32) bool { return p.Before <= i && i < p.Before+p.Records })
-	}
-	kept := len(parts)
-	for i := len(parts) - 1; i >= 0; i-- { // move the blamed parts to the front
-		if !isBlamed(&parts[i]) {
-			kept--
-			parts[i], parts[kept] = parts[kept], parts[i]
-		}
-	}
-	for i := range parts[:kept] {
-		w.answer(&parts[i], &refused, refused.outcome())
-	}
-	if kept == 0 {
-		halve(parts)
-	} else { // newer parts may be refused, too, so they must not hold these up again and again
-		for i := kept; i < len(parts); i++ {
-			parts[i].MaxParts = len(parts) - kept
-		}
-	}
-	w.learnLimit(&refused)
-	w.parts.drop(kept)
-	w.stamped -= kept
-	w.unstamp()
-}
-
-// learnLimit makes the next batches smaller, if the oldest one was too large.
-func (w *Writer[T, R]) learnLimit(b *batch[R]) {
-	if !produceerr.IsTooLarge(b.response.Code) {
-		return
-	}
-	w.maxBytes = 0
-	for _, p := range w.parts.all()[:b.Parts] {
-		w.maxBytes += p.Bytes / 2
-	}
-}
-
-// unstamp makes all parts wait for a new epoch. That includes a stored batch: it would otherwise lie before an
-// older one.
-func (w *Writer[T, R]) unstamp() {
-	for _, p := range w.parts.all()[:w.stamped] {
-		w.answers = append(w.answers, Answer[T, R]{Of: p.Of, Outcome: Unstamped})
-	}
-	clear(w.batches)
-	w.batches, w.stamped, w.usable = w.batches[:0], 0, false
-}
-
 // answerOldest answers the parts of the oldest batch, and removes it.
 func (w *Writer[T, R]) answerOldest(o Outcome) {
 	b := &w.batches[0]
+	w.mayRecur = w.mayRecur || o == InDoubt && b.Origin == Fresh
 	parts := w.parts.all()[:b.Parts]
 	before := parts[0].Before // an inherited batch may lack its first parts
 	for i := range parts {
@@ -269,7 +218,11 @@ func (w *Writer[T, R]) answerOldest(o Outcome) {
 }
 
 func (w *Writer[T, R]) answer(p *Part[T], b *batch[R], o Outcome) {
-	w.answers = append(w.answers, Answer[T, R]{Of: p.Of, Outcome: o, Response: b.response, Before: p.Before, Joined: b.Parts > 1, Resent: b.resent})
+	a := Answer[T, R]{Of: p.Of, Outcome: o, Response: b.response, Before: p.Before, Joined: b.Parts > 1, Resent: b.resent}
+	if o == Stored {
+		a.StampRefusal = b.stampRefusal
+	}
+	w.answers = append(w.answers, a)
 }
 
 // Fail gives all parts an error. Responses that come later are ignored. While the filter has parts, only its batch fails.
@@ -293,6 +246,7 @@ func (w *Writer[T, R]) Fail(r Response[R]) {
 func (w *Writer[T, R]) failOldest(r Response[R]) {
 	b := &w.batches[0]
 	w.usable, w.trustedUntil = w.usable && b.Origin != Fresh, 0
+	w.mayRecur = w.mayRecur || b.outcome() == InDoubt && b.Origin == Fresh
 	w.failParts(w.parts.all()[:b.Parts], b.outcome(), r)
 	w.stamped -= b.Parts
 	w.batches = slices.Delete(w.batches, 0, 1)

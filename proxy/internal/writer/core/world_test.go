@@ -1,26 +1,33 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/oncegate/oncegate/test/model"
 )
 
 // small describes a world in which few things can happen. Each part has one record, which is its number.
 type small struct {
-	parts      int
-	invalid    int  // the number of a part that the broker refuses, counted from 1; 0 for none
-	blames     bool // the broker names invalid records
-	faults     int  // errors and broken connections
-	restarts   int  // after which the broker remembers only a producer's last batch
-	losses     int  // of all producers' states
-	kills      int  // of Oncegate
-	unreadable bool // the user lacks READ
-	ownLogin   bool // the writer can't retry
-	ruled      uint // a bit for each part that is under a rule
-	bug        bug
+	parts       int
+	invalid     int    // the number of a part that the broker refuses, counted from 1; 0 for none
+	blames      bool   // the broker names invalid records
+	faults      int    // errors and broken connections
+	restarts    int    // after which the broker remembers only a producer's last batch
+	losses      int    // of all producers' states
+	kills       int    // of Oncegate
+	unreadable  bool   // the user lacks READ
+	ownLogin    bool   // the writer can't retry
+	ruled       uint   // a bit for each part that is under a rule
+	acks        string // what each part's client asks for: 0, 1, or a for all; "" means all
+	finals      int    // errors that no client retries, and that have nothing to do with the records
+	invalidCode int16  // the error for the invalid part, if it is not INVALID_RECORD
+	noStamps    bool   // the broker refuses each batch with a producer id
+	redpanda    bool   // no error has an offset, and older epochs are not fenced
+	bug         bug
 }
 
 type bug int
@@ -36,10 +43,19 @@ const (
 	storedStays
 	slotUsedAgain
 	refusalForAll
+	acksJoined
+	acksStayLow
+	finalForAll
+	halvedInDoubt
+	epochRaised
+	offsetIsProof
 )
 
 const (
+	codeUnknown     = -1
 	codeNotLeader   = 6
+	codeFormat      = 43
+	codePolicy      = 44
 	codeTooFew      = 19
 	codeOutOfOrder  = 45
 	codeOldEpoch    = 47
@@ -56,7 +72,10 @@ type write struct {
 	parts  string // their numbers, one byte each
 	ticket Ticket
 	offset int64
+	acks   int16
 }
+
+var noStamp = Stamp{-1, -1, -1}
 
 func (x write) end() int32 { return x.stamp.First + int32(len(x.parts)) }
 
@@ -72,6 +91,13 @@ type note struct {
 	exists bool
 }
 
+// seen is what the broker has seen of a part.
+type seen struct {
+	acks           int16 // of its last request
+	lackedReplicas bool
+	gotFinal       bool // a batch with it has got one of small.finals
+}
+
 type world struct {
 	small // what is left of each budget
 	w     writer
@@ -79,6 +105,8 @@ type world struct {
 	added    int
 	notes    []note
 	outcomes []Outcome
+	seen     []seen
+	staysLow bool // for acksStayLow
 	nextID   int64
 	epoch    int16
 
@@ -88,15 +116,18 @@ type world struct {
 	log      []write
 	states   map[int64][]write // the broker's last batches of each producer
 
-	mayDouble     bool // a fault has struck that no producer can hide
-	mayHaveFailed bool // parts have failed whose slot is in doubt; only their ids know that
-	filter        filter
-	found         string
+	mayDouble      bool // a fault has struck that no producer can hide
+	onlyLossCounts bool // several faults have met, or there are no stamps; see handle
+	mayHaveFailed  bool // parts have failed whose slot is in doubt; only their ids know that
+	filter         filter
+	found          string
 }
 
 func (s small) start() *world {
 	w := &world{small: s, nextID: 1, epoch: -1, states: map[int64][]write{}, notes: make([]note, s.parts), outcomes: make([]Outcome, s.parts)}
 	w.w.Retries, w.filter.slot.ProducerID = !s.ownLogin, firstSlotID
+	w.w.TrustsOffsets = s.ownLogin && !s.redpanda || s.bug == offsetIsProof
+	w.seen = make([]seen, s.parts)
 	return w
 }
 
@@ -105,6 +136,7 @@ func (w *world) clone() *world {
 	c.w.parts = queue[Part[int]]{items: slices.Clone(w.w.parts.all())}
 	c.w.batches, c.w.answers = slices.Clone(w.w.batches), nil
 	c.notes, c.outcomes = slices.Clone(w.notes), slices.Clone(w.outcomes)
+	c.seen = slices.Clone(w.seen)
 	c.requests, c.strays = slices.Clone(w.requests), slices.Clone(w.strays)
 	c.replies, c.log = slices.Clone(w.replies), slices.Clone(w.log)
 	c.states = map[int64][]write{}
@@ -135,6 +167,7 @@ func (w *world) key() string {
 	writes := func(all []write) {
 		for _, x := range all {
 			stamp(x.stamp)
+			put(int(x.acks))
 			k = append(k, x.parts...)
 		}
 		put()
@@ -142,7 +175,14 @@ func (w *world) key() string {
 	c := &w.w
 	put(w.faults, w.restarts, w.losses, w.kills, w.added, int(w.nextID), int(w.epoch), c.stamped, c.refusedIDs)
 	flags(w.mayDouble, c.usable, c.searching, c.failing, c.needsID, c.trustedUntil > 0, c.told != nil)
-	flags(w.mayHaveFailed, w.filter.hasPut)
+	flags(w.mayHaveFailed, w.filter.hasPut, c.mayRecur, w.staysLow, w.onlyLossCounts)
+	put(w.finals)
+	for part, s := range w.seen {
+		if w.outcomes[part] == Undecided {
+			put(int(s.acks))
+			flags(s.lackedReplicas, s.gotFinal)
+		}
+	}
 	put(c.held, int(w.filter.result.Outcome), int(w.filter.result.Response.Code), len(w.filter.result.Response.Invalid))
 	stamp(w.filter.slot)
 	stamp(c.next)
@@ -156,7 +196,7 @@ func (w *world) key() string {
 	for _, b := range c.batches {
 		stamp(b.Stamp)
 		put(b.Parts, int(b.progress), int(b.response.Code), int(b.response.Offset), int(b.searched))
-		flags(b.inDoubt)
+		flags(b.inDoubt, b.isLowered, b.isBare())
 	}
 	for _, x := range w.requests {
 		put(batchOf(x.ticket))
@@ -196,9 +236,15 @@ func (w *world) actions() (all []model.Action) {
 	add(mayFail, true, "NOT_LEADER_OR_FOLLOWER after an append that the next leader lacks", func() {
 		w.faults--
 		w.handle(codeNotLeader, false)
-		w.replies[len(w.replies)-1].Offset = int64(len(w.records()))
+		if !w.redpanda {
+			w.replies[len(w.replies)-1].Offset = int64(len(w.records()))
+		}
 	})
-	add(mayFail, true, "NOT_ENOUGH_REPLICAS", func() { w.faults--; w.handle(codeTooFew, false) })
+	add(mayFail && w.requests[0].acks == -1, true, "NOT_ENOUGH_REPLICAS", func() { w.faults--; w.handle(codeTooFew, false) })
+	mayRefuse := w.finals > 0 && len(w.requests) > 0
+	add(mayRefuse, true, "POLICY_VIOLATION", func() { w.finals--; w.handle(codePolicy, false) })
+	add(mayRefuse, true, "UNKNOWN_SERVER_ERROR before the append", func() { w.finals--; w.handle(codeUnknown, false) })
+	add(mayRefuse, true, "UNKNOWN_SERVER_ERROR after the append", func() { w.finals--; w.handle(codeUnknown, true) })
 	add(w.faults > 0 && len(w.requests)+len(w.replies) > 0, true, "the connection breaks", func() { w.faults--; w.cut() })
 	add(len(w.strays) > 0, true, "a request of an old connection arrives", func() { w.append(w.strays[0]); w.strays = w.strays[1:] })
 	add(w.restarts > 0 && len(w.states) > 0, true, "the broker restarts", w.restart)
@@ -217,8 +263,19 @@ func (w *world) actions() (all []model.Action) {
 	return append(all, w.filterActions()...)
 }
 
+// asked returns the acks that a part's client has asked for.
+func (w *world) asked(part int) int16 {
+	if part >= len(w.acks) || w.acks[part] == 'a' {
+		return -1
+	}
+	return int16(w.acks[part] - '0')
+}
+
 func (w *world) add() {
-	p := Part[int]{Of: w.added, Records: 1, Bytes: 100, Remembered: alwaysRemembers}
+	p := Part[int]{Of: w.added, Records: 1, Bytes: 100, Remembered: alwaysRemembers, Acks: -1, Acks0: w.asked(w.added) == 0}
+	if w.asked(w.added) == 1 && w.bug != acksJoined {
+		p.Acks = 1
+	}
 	if w.ruled&(1<<w.added) != 0 {
 		p.Origin = Filtered
 	}
@@ -227,6 +284,7 @@ func (w *world) add() {
 }
 
 func (w *world) begin() {
+	w.w.mayRecur = w.w.mayRecur && w.bug != epochRaised
 	if w.w.Need() == ProducerID {
 		w.nextID++
 	}
@@ -243,13 +301,24 @@ func (w *world) plan() Plan[int] {
 
 func (w *world) send() {
 	plan := w.plan()
-	x := write{ticket: w.w.Send(plan, 0), stamp: plan.Parts[0].Stamp}
+	x := write{ticket: w.w.Send(plan, 0), stamp: plan.Parts[0].Stamp, acks: plan.Acks}
+	if plan.Bare {
+		x.stamp = noStamp
+	}
+	w.staysLow = w.bug == acksStayLow && (w.staysLow || plan.Acks != plan.Parts[0].Acks)
+	if w.staysLow || w.bug == acksJoined && w.asked(plan.Parts[0].Of) == 1 {
+		x.acks = 1
+	}
 	for _, p := range plan.Parts {
 		if p.Of == ownBatch {
 			x.parts = w.filter.held
 			continue
 		}
 		x.parts += string(rune(p.Of))
+		w.seen[p.Of].acks = x.acks
+		if w.asked(p.Of) == 0 && x.acks == 1 && !w.seen[p.Of].lackedReplicas && !plan.Bare {
+			w.found = fmt.Sprint("acks=1 without need for part ", p.Of)
+		}
 		w.notes[p.Of] = note{p.Stamp, p.Before, true}
 	}
 	w.requests = append(w.requests, x)
@@ -265,21 +334,46 @@ func (w *world) handle(code int16, appends bool) {
 	if code != 0 && r.Code == 0 {
 		r.Code = code // after an append, the offset stays
 	}
+	if r.Code != 0 && w.redpanda {
+		r.Offset = -1
+	}
+	// A batch without a stamp is like one with Kafka alone. And if a delayed request is stored that the broker has
+	// refused meanwhile, the delayed ones behind it are stored, too.
+	isBatchesOwn := isFinal(code) || code == codeTooFew && strings.Contains(w.acks, "0")
+	w.onlyLossCounts = w.onlyLossCounts || code != 0 && w.noStamps || isBatchesOwn && len(w.strays) > 0
+	for _, part := range x.parts {
+		s := &w.seen[part]
+		s.lackedReplicas = s.lackedReplicas || r.Code == codeTooFew
+		s.gotFinal = s.gotFinal || isFinal(r.Code)
+	}
 	w.requests, w.replies = w.requests[1:], append(w.replies, reply{x.ticket, r})
 }
+
+func isFinal(code int16) bool { return code == codePolicy || code == codeUnknown }
 
 // append does what Kafka does with a batch.
 func (w *world) append(x write) response {
 	for i, part := range x.parts {
 		if int(part)+1 == w.invalid {
-			r := response{Code: codeInvalid, Offset: -1}
+			r := response{Code: cmp.Or(w.invalidCode, codeInvalid), Offset: -1}
 			if w.blames {
 				r.Invalid = []int32{int32(i)}
 			}
 			return r
 		}
 	}
+	if x.stamp == noStamp {
+		x.ticket, x.offset = 0, int64(len(w.records()))
+		w.log = append(w.log, x)
+		return response{Offset: x.offset}
+	}
+	if w.noStamps {
+		return response{Code: codeFormat, Offset: -1}
+	}
 	last := w.states[x.stamp.ProducerID]
+	if w.redpanda && len(last) > 0 {
+		x.stamp.Epoch = max(x.stamp.Epoch, last[len(last)-1].stamp.Epoch)
+	}
 	for _, old := range last {
 		if old.stamp == x.stamp && old.end() == x.end() {
 			return response{Offset: old.offset}
@@ -326,6 +420,10 @@ func (w *world) respond() {
 		}
 	case w.bug == gapIsProof && r.Code == codeOutOfOrder && w.w.batches[at].inDoubt:
 		r.response = response{Offset: -1}
+	case w.bug == finalForAll && isFinal(r.Code):
+		w.w.Fail(r.response)
+	case w.bug == halvedInDoubt && r.Code == codeUnknown:
+		r.Code = codePolicy
 	case w.bug == doubtIgnored:
 		w.w.batches[at].inDoubt = false
 	case w.bug == storedStays && r.Code == 0 && at > 0:
@@ -355,6 +453,7 @@ func (w *world) cut() {
 	for _, x := range w.requests {
 		tickets = append(tickets, x.ticket)
 	}
+	w.onlyLossCounts = w.onlyLossCounts || w.noStamps && tickets != nil
 	w.strays, w.requests, w.replies = append(w.strays, w.requests...), nil, nil
 	for _, t := range tickets {
 		w.w.Respond(t, response{Lost: true, Code: 7}, 0)
@@ -393,11 +492,11 @@ func (w *world) kill() {
 	old := w.w.Parts()
 	w.strays, w.requests, w.replies = append(w.strays, w.requests...), nil, nil
 	last := w.w.trusted
-	w.w = writer{Retries: !w.ownLogin}
+	w.w = writer{Retries: !w.ownLogin, TrustsOffsets: w.w.TrustsOffsets}
 	w.nextID++
 	for _, p := range old {
 		if n := w.notes[p.Of]; n.exists {
-			w.w.Add(Part[int]{Of: p.Of, Origin: Inherited, Records: 1, Stamp: n.stamp, Before: n.before, Remembered: alwaysRemembers})
+			w.w.Add(Part[int]{Of: p.Of, Origin: Inherited, Acks: -1, Records: 1, Stamp: n.stamp, Before: n.before, Remembered: alwaysRemembers})
 			last = n.stamp
 		} else {
 			w.outcomes[p.Of] = InDoubt
@@ -431,15 +530,21 @@ func (w *world) collect() {
 			w.found = fmt.Sprint("lost: a success, but no record, for part ", a.Of)
 		case a.Outcome == Stored && !a.Filtered && a.Response.Offset >= 0 && (at >= len(log) || log[at] != a.Of):
 			w.found = fmt.Sprint("a wrong offset for part ", a.Of)
+		case a.Outcome == Stored && !a.Filtered && w.asked(a.Of) == -1 && w.seen[a.Of].acks != -1:
+			w.found = fmt.Sprint("a success without the replicas for part ", a.Of)
 		case a.Outcome == Stored, a.Filtered:
-		case a.Response.Code == codeInvalid && a.Of+1 != w.invalid && w.nextID == 1:
+		case a.Response.Code == codeTooFew && w.asked(a.Of) == 0:
+			w.found = fmt.Sprint("lost for lack of replicas: part ", a.Of)
+		case isFinal(a.Response.Code) && !w.seen[a.Of].gotFinal:
+			w.found = fmt.Sprint("another batch's final error for part ", a.Of)
+		case a.Response.Code == cmp.Or(w.invalidCode, codeInvalid) && a.Of+1 != w.invalid && w.nextID == 1:
 			w.found = fmt.Sprint("another part's error for part ", a.Of)
 		}
 	}
 }
 
 func (w *world) fault() string {
-	if w.found != "" {
+	if w.found != "" || w.onlyLossCounts {
 		return w.found
 	}
 	log := w.records()

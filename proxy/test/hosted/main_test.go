@@ -1,0 +1,9 @@
+package hosted
+
+import (
+	"testing"
+
+	"github.com/oncegate/oncegate/proxy/test/proxytest"
+)
+
+func TestMain(m *testing.M) { proxytest.Main(m) }
