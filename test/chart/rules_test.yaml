@@ -237,6 +237,26 @@ tests:
               summary: IDEMPOTENCY_STORE of pay/a has lost keys
               description: Some messages that come again may be stored twice. Let the store write its data to disk, and find out why it was restarted or replaced.
 
+  - name: the shared store of keys fills up
+    interval: 1m
+    input_series:
+      - series: oncegate_keys_store_memory_ratio{namespace="pay", pod="a"}
+        values: 0.7x10 0.85x30
+      - series: oncegate_keys_store_memory_ratio{namespace="pay", pod="b"}
+        values: 0.7x10 0.85x30
+      - series: oncegate_keys_store_memory_ratio{namespace="shop", pod="c"}
+        values: 0.79x40
+    alert_rule_test:
+      - alertname: OncegateKeyStoreNearlyFull
+        eval_time: 10m
+      - alertname: OncegateKeyStoreNearlyFull
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: pay}
+            exp_annotations:
+              summary: IDEMPOTENCY_STORE in pay uses 85% of its maxmemory
+              description: When it is full, clients get retriable errors for topics with keys. Raise its maxmemory. 'oncegate check kafka' estimates what the keys need.
+
   - name: a client uses keys again
     interval: 1m
     input_series:
@@ -251,7 +271,7 @@ tests:
           - exp_labels: {severity: warning, namespace: pay, pod: a}
             exp_annotations:
               summary: A client of pay/a sends new content under old keys
-              description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own.
+              description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own. If the rule has dead-letter= and compare=, 'oncegate restore --conflicts' puts them back.
 
   - name: a rule finds no ids
     interval: 1m

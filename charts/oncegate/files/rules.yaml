@@ -109,6 +109,15 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} can't use IDEMPOTENCY_STORE"
           description: Clients get retriable errors for topics with keys. With IDEMPOTENCY_STORE_DOWN=forward, their messages are stored without looking for duplicates. The log says why.
+      - alert: OncegateKeyStoreNearlyFull
+        expr: |
+          max by (namespace) (oncegate_keys_store_memory_ratio) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "IDEMPOTENCY_STORE in {{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its maxmemory"
+          description: When it is full, clients get retriable errors for topics with keys. Raise its maxmemory. 'oncegate check kafka' estimates what the keys need.
       - alert: OncegateKeyStoreLostKeys
         expr: |
           sum by (namespace, pod) (increase(oncegate_keys_store_lost_total[15m])) > 0
@@ -124,7 +133,7 @@ groups:
           severity: warning
         annotations:
           summary: A client of {{ $labels.namespace }}/{{ $labels.pod }} sends new content under old keys
-          description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own.
+          description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own. If the rule has dead-letter= and compare=, 'oncegate restore --conflicts' puts them back.
       - alert: OncegateRuleSuspect
         expr: |
           max by (namespace, pod, rule, why) (oncegate_rule_suspect) > 0
