@@ -40,6 +40,9 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	case rule.Identity.HasContent():
 		accept = "add dead-letter=TOPIC; if not, add the header to the identity"
 	}
+	if rule.Compare != nil && rule.DeadLetter != "" {
+		accept += ". If 'oncegate restore --conflicts' has put them back, the rule can stay"
+	}
 	text := "enforce would leave out " + count(different) + ": they " + same
 	switch {
 	case different > 0 && rule.DeadLetter != "" && (rule.DropConflicts || different == s.otherHeaders):
