@@ -100,7 +100,7 @@ func TestOrderlyRestart_Long(t *testing.T) {
 	for _, l := range libraries {
 		kafka.RequireTools(t, l.Missing())
 	}
-	w := &world{cluster: kafka.Start(t, kafka.Options{Brokers: 3})}
+	w := &world{cluster: kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 3})}
 	w.play(t, nil, sidecarStop, libraries, []string{"none", "gzip"})
 }
 
