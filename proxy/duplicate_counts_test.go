@@ -137,6 +137,19 @@ func TestStoppedDuplicatesAreCounted(t *testing.T) {
 	}
 }
 
+// The page's figures add up: a duplicate that is stopped by its id is skipped for its rule, or else it is a retry.
+func TestStoppedIDsAreSkippedOrRetries(t *testing.T) {
+	t.Parallel()
+	r, l := NewLyingRig(t, WithCode(InDoubt), ByContent)
+	r.FailNext(l, InDoubt, true)
+	c := r.Dial(t)
+	Expect(t, "first", c.Produce(ProduceRequest(9, -1, Plain(0, "ab", Recent)))[0].Code, InDoubt)
+	write(c, Plain(1, "ab", Recent))
+	write(c, Plain(1, "a", Recent))
+	m, rule := &r.Stats().Messages, r.RuleStates()[0]
+	Expect(t, "stopped, retries, skipped, stored", []uint64{m.ByID.Load(), m.Refilled.Load(), rule.LeftOut, rule.Stored}, []uint64{3, 2, 1, 2})
+}
+
 // Each exception that can be seen is counted, and is a notice for its client and topic.
 func TestExceptionsAreNoticed(t *testing.T) {
 	t.Parallel()

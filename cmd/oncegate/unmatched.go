@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -117,10 +118,14 @@ func (w *unmatchedWatch) ask(ctx context.Context, names []string) []string {
 	return names
 }
 
+var numbers = regexp.MustCompile(`[-_.]?[0-9]+`)
+
 // warningOfUnmatched returns the warning about a name that matches no topic. That is a fault only if one of the
 // candidates was probably meant. Otherwise no message is stored without its rule.
 func warningOfUnmatched(name string, candidates []string) telemetry.Warning {
-	advice := match.Topics(name).AdviceIfUnmatched(candidates)
+	// payments-3 is the next in a series, and no misspelling of payments-2.
+	isSibling := func(topic string) bool { return numbers.ReplaceAllString(topic, "") == numbers.ReplaceAllString(name, "") }
+	advice := match.Topics(name).AdviceIfUnmatched(slices.DeleteFunc(slices.Clone(candidates), isSibling))
 	if advice != match.Topics(name).AdviceIfUnmatched(nil) {
 		return telemetry.Warning{
 			What:   "a rule names a topic that Oncegate does not see, so it protects nothing there",

@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
@@ -28,10 +29,10 @@ func TestRuleThatMatchesNoTopic(t *testing.T) {
 	awaitPage(t, telemetry.NotProtected, 1, "write record-key")
 }
 
-// A rule whose topic is still to be created is no failure, even if a topic of the rules has a similar name.
+// A rule whose topic is still to be created is no failure, even if a topic of the rules or of its series has a similar name.
 func TestRuleThatWaitsForItsTopic(t *testing.T) {
-	embedded(t)
-	checkWith(t, "IDEMPOTENCY_KEYS=orders,orders2,refunds json:id enforce")
+	embedded(t, kfake.SeedTopics(1, "orders-eu", "payments-2"))
+	checkWith(t, "IDEMPOTENCY_KEYS=orders-eu,orders-us,payments-3,refunds json:id enforce")
 	startProxy(t)
 	awaitPage(t, telemetry.Protected, 1, "a rule waits for its topic")
 }

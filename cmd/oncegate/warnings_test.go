@@ -3,12 +3,20 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"os"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
+	"github.com/oncegate/oncegate/test/secured"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
@@ -70,4 +78,49 @@ func TestADoubtAboutARuleEndsWithTheRule(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitPage(t, telemetry.Protected, 0, "")
+}
+
+func TestAClientThatHasKeptItsLogin(t *testing.T) {
+	embedded(t, kfake.EnableSASL(), kfake.Superuser("PLAIN", "gate", "secret"))
+	checkWith(t, "UPSTREAM_SASL_MECHANISM=PLAIN", "UPSTREAM_SASL_USER=gate", "UPSTREAM_SASL_PASSWORD=secret")
+	address := startProxy(t)
+	awaitPage(t, telemetry.Protected, 1, "sends the secret unencrypted")
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID("billing"), kgo.SASL(plain.Auth{User: "billing", Pass: "old"}.AsMechanism()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if client.Ping(t.Context()) == nil {
+		t.Fatal("the client gets in")
+	}
+	awaitPage(t, telemetry.WritesFail, 2, "switch SASL off")
+}
+
+func TestAProbeIsNoClientThatFailsItsHandshake(t *testing.T) {
+	embedded(t)
+	cert, key := secured.NewAuthority(t).Issue(t, "gate", time.Now().Add(time.Hour), "127.0.0.1")
+	checkWith(t, "LISTEN_TLS_CERT_FILE="+cert, "LISTEN_TLS_KEY_FILE="+key)
+	address := startProxy(t)
+	send := func(text string) {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		io.WriteString(conn, text)
+		conn.(*net.TCPConn).CloseWrite()
+		io.Copy(io.Discard, conn) // Oncegate logs before it closes
+	}
+	send("")
+	awaitPage(t, telemetry.Protected, 0, "")
+	send("\x00\x00\x00\x14\x00\x12\x00\x03") // ApiVersions, without TLS
+	awaitPage(t, telemetry.WritesFail, 1, "security.protocol=SSL")
+}
+
+func TestAnExpiredCertificateIsOnThePage(t *testing.T) {
+	embedded(t)
+	cert, key := secured.NewAuthority(t).Issue(t, "gate", time.Now().Add(-time.Minute), "127.0.0.1")
+	checkWith(t, "LISTEN_TLS_CERT_FILE="+cert, "LISTEN_TLS_KEY_FILE="+key)
+	startProxy(t)
+	awaitPage(t, telemetry.WritesFail, 1, "has expired")
 }
