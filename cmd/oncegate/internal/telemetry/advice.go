@@ -38,7 +38,11 @@ func (s *status) advise(one *sign) {
 	}
 	share := func(repeats uint64) string { // the counts may be from a time when the rule had another mode
 		all := r.Stored + r.LeftOut + r.Repeated + r.NoID + r.Rejected
-		return fmt.Sprintf("%d of its %d messages, which have a known id but %s", min(r.Conflicts, repeats), all, content)
+		n, noun := min(r.Conflicts, repeats), "conflicts"
+		if n == 1 {
+			noun = "conflict"
+		}
+		return fmt.Sprintf("%d %s among its %d messages: a known id but %s", n, noun, all, content)
 	}
 	if r.Rule.Observe {
 		one.what = "with enforce, the rule " + r.Name + " would have skipped " + share(r.Repeated)

@@ -81,9 +81,9 @@ func TestWarningsFromTheLog(t *testing.T) {
 	r.await(Protected)
 
 	const broken = "the TLS files have changed and can't be used; the ones read before stay in use"
-	log.Warn(broken, zap.String("setting", "UPSTREAM_TLS"), zap.Error(errors.New("no key")), zap.String("user", "secret"))
+	log.Warn(broken, zap.String("setting", "UPSTREAM_TLS"), zap.Error(errors.Join(errors.New("no key"), errors.New("no CA"))), zap.String("user", "secret"))
 	log.Info("the TLS files can be used again", zap.String("setting", "SCHEMA_REGISTRY_TLS"))
-	if s := r.await(Protected, "the TLS files have changed", "no key"); strings.Contains(fmt.Sprint(s), "secret") {
+	if s := r.await(Protected, "the TLS files have changed", "no key; no CA"); strings.Contains(fmt.Sprint(s), "secret") {
 		t.Errorf("the page has %+v", s.Notices)
 	}
 	log.Info("the TLS files can be used again", zap.String("setting", "UPSTREAM_TLS"))

@@ -29,7 +29,9 @@ type Warning struct {
 // maxDetailLength limits a warning's detail, in bytes. The log has all of it.
 const maxDetailLength = 500
 
+// shortened returns a detail as one line of limited length. Joined errors have several lines.
 func shortened(detail string) string {
+	detail = strings.ReplaceAll(detail, "\n", "; ")
 	if len(detail) <= maxDetailLength {
 		return detail
 	}

@@ -51,7 +51,7 @@ func (b *tab) checkLooks(name string) {
 	for _, scheme := range []string{"dark", "light"} {
 		b.scheme(scheme)
 		for _, width := range []int64{360, 800, 1280} {
-			b.do(chromedp.EmulateViewport(width, 1500))
+			b.do(chromedp.EmulateViewport(width, 2000))
 			if wide := eval[int64](b, `document.documentElement.scrollWidth`); wide > width {
 				b.t.Errorf("%s, %s: the page is %d wide where there is room for %d", name, scheme, wide, width)
 			}

@@ -301,7 +301,7 @@ function partsOfStopped(m) {
 function protectedDetail(t) {
   if (t.batches_unprotected) return `sent to Kafka with protection; ${plural(t.batches_unprotected, 'batch', 'batches')} went without`;
   const hasRepeats = t.duplicates_stopped + t.messages.conflicts + t.messages.idempotent > 0;
-  return t.records_protected === 0 && hasRepeats ? 'none yet: each message was known already' : 'sent to Kafka with protection';
+  return t.records_protected === 0 && hasRepeats ? 'none yet: each message so far was skipped' : 'sent to Kafka with protection';
 }
 
 // harmless describes the messages that were sent twice, but don't count as stopped duplicates.
