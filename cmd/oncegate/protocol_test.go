@@ -65,10 +65,11 @@ func TestUsage(t *testing.T) {
 		if len(words) < 3 || !strings.HasPrefix(line, "  oncegate ") || strings.HasPrefix(line, "  oncegate  ") {
 			continue
 		}
-		if seen[words[1]] {
-			t.Errorf("%s is told twice", words[1])
+		command, _, _ := strings.Cut(strings.TrimSpace(line), "  ") // it may have two words, as check kafka has
+		if seen[command] {
+			t.Errorf("%s is told twice", command)
 		}
-		seen[words[1]] = true
+		seen[command] = true
 	}
 	if len(seen) < 7 {
 		t.Errorf("only %d commands: %v", len(seen), seen)
