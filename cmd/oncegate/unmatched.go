@@ -124,7 +124,9 @@ var numbers = regexp.MustCompile(`[-_.]?[0-9]+`)
 // candidates was probably meant. Otherwise no message is stored without its rule.
 func warningOfUnmatched(name string, candidates []string) telemetry.Warning {
 	// payments-3 is the next in a series, and no misspelling of payments-2.
-	isSibling := func(topic string) bool { return numbers.ReplaceAllString(topic, "") == numbers.ReplaceAllString(name, "") }
+	isSibling := func(topic string) bool {
+		return numbers.ReplaceAllString(topic, "") == numbers.ReplaceAllString(name, "")
+	}
 	advice := match.Topics(name).AdviceIfUnmatched(slices.DeleteFunc(slices.Clone(candidates), isSibling))
 	if advice != match.Topics(name).AdviceIfUnmatched(nil) {
 		return telemetry.Warning{
