@@ -1,4 +1,4 @@
-# `make help` lists the targets. docs/testing.md explains the levels of tests. CI is .ci/run, as root.
+# `make help` lists the targets. docs/dev/testing.md explains the levels of tests. CI is .ci/run, as root.
 
 GO ?= go
 
@@ -114,6 +114,7 @@ suites-plain:
 	$(TEST) -timeout 25m -run . ./test/simulate
 	$(RACE) -short ./test/simulate
 	@$(TEST) -run _NoRace $(ON_EMBEDDED)
+	$(TEST) -run TestPagesHaveTheirSteps ./test/pods
 
 defaults-short: more-tools ## a few libraries of `make defaults`
 	$(TEST) -timeout 25m ./test/defaults

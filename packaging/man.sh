@@ -29,7 +29,8 @@ done
 printf '.SH RULES\n.nf\n'
 "$program" help rules | escape | sed "s/'/\\\\(aq/g"
 printf '.fi\n.SH ENVIRONMENT\n'
-escape <docs/configuration.md | awk -F ' *[|] *' '/settings:begin/, /settings:end/ {
+# Of a link, only the text stays.
+sed 's/\[\([^]]*\)\]([^)]*)/\1/g' docs/reference/settings.md | escape | awk -F ' *[|] *' '/settings:begin/, /settings:end/ {
   gsub("`", "")
   if ($2 ~ /^[A-Z_]+$/) print ".TP\n.B " $2 "\n" $5 ".\nAccepted: " $4 "." ($3 ? "\nDefault: " $3 "." : "")
 }'

@@ -6,8 +6,8 @@ mkdir "$1"
 to=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 
-cp -R README.md CHANGELOG.md CONTRIBUTING.md docs "$to/"
-for page in README.md CHANGELOG.md CONTRIBUTING.md docs/*.md; do
+cp -R README.md CHANGELOG.md CONTRIBUTING.md docs examples "$to/"
+for page in README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/*/*.md examples/*/README.md charts/oncegate/README.md; do
   folder=$(dirname "$page")
   # Links with a colon lead to the web.
   grep -oE '\]\([^):# ]+[)#]' "$page" | sed 's/^..//; s/.$//' | while read -r target; do

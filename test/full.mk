@@ -4,6 +4,7 @@
 
 docs-test: more-tools ## the documentation: runs its commands and examples, and checks links, settings and log messages
 	$(GO) test ./test/docs -count=1 -v
+	$(GO) test ./test/pods -count=1 -run TestPagesHaveTheirSteps
 
 ui-test: ## the status page in a real browser. UI="-images $(CURDIR)/docs/images" renews the pictures
 	@test/install.sh chromium=chromium
@@ -56,7 +57,7 @@ keys-stores: ## for each of STORES: the same with a shared store, and masters th
 defaults: ## client libraries with nothing set but their bootstrap server, each beside a twin that goes straight to Kafka
 	$(GO) test ./test/defaults -count=1 -v -timeout 120m -full
 
-recipes: tools ## the recipes of docs/recipes.md: kills Debezium, rsyslog, Spring and others while they send, beside controls; updates the page's table
+recipes: tools ## the recipes of docs/recipes.md: kills Debezium, rsyslog, Spring and others while they send, beside controls; updates the table of results
 	@python3 -c 'import ensurepip' 2>/dev/null || test/install.sh ensurepip=python3-venv
 	$(GO) test ./test/recipes -count=1 -v -timeout 60m -full -update
 
@@ -95,7 +96,7 @@ vulncheck: ## known vulnerabilities in the binary's code and modules; the databa
 floods: ## 2,000 connections, opened and torn down 20 times
 	$(GO) test ./test/hostile -count=1 -v -run ComeAndGo -connections 2000 -times 20
 
-bench: ## all measurements of docs/performance.md and test/results/bench, 55 minutes; updates their tables and plots (BENCH: flags)
+bench: ## all measurements of docs/dev/measurements.md and test/results/bench, 55 minutes; updates their tables and plots (BENCH: flags)
 	$(GO) run ./test/bench all $(BENCH)
 
 bench-compare: ## compares this tree with the revision REV by benchstat: Go benchmarks and whole proxies, in turns; 3 minutes

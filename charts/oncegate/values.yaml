@@ -6,7 +6,7 @@ fullnameOverride: ""
 openShift: auto
 
 image:
-  repository: "" # required: no image is published, so push one to a registry of yours
+  repository: ""
   tag: ""
   digest: ""
   pullPolicy: IfNotPresent

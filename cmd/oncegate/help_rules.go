@@ -1,6 +1,6 @@
 package main
 
-// rulesHelp is what 'oncegate help rules' prints. The man page has it, too.
+// rulesHelp is what 'oncegate help rules' prints. The man page and docs/reference/rules.md have it, too.
 const rulesHelp = `A rule says where the messages of some topics have their id. Oncegate then stores
 each id once within a window, whoever sends it.
 
@@ -22,6 +22,7 @@ IDENTITY is one of these parts, or several joined by +:
   cloudevents        the event's source and id
   record-key         the record key alone
   content            the record key and the value together; it needs window=
+  key                like content, but a message without a record key has no id
   timestamp          the producer's time, only together with another part
 
 observe stores every message, and counts the repeats. enforce skips them, and tells
@@ -35,6 +36,7 @@ second one is skipped, too. So test the id first, and keep what is skipped.
   conflict=drop      skip conflicts, and don't take them for a sign of a wrong rule
   missing=reject     refuse a message that has no id
   precaution=on      store a repeat again if its record key's last value may need it
+  precaution=off     never do that, not even on a compacted topic
   compacted=enforce  apply record-key or content on a compacted topic, too
 
 Find an id, try the rule, and start Oncegate with it:

@@ -36,11 +36,15 @@ func TestHelpForRules(t *testing.T) {
 			t.Errorf("%s: %v", rule, err)
 		}
 	}
-	manual, err := os.ReadFile("../../docs/keys.md")
+	manual, err := os.ReadFile("../../docs/reference/rules.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, found := range regexp.MustCompile("(?m)^\\| `([a-z-]+=)").FindAllStringSubmatch(string(manual), -1) {
+	options := regexp.MustCompile("`([a-z-]+=)").FindAllStringSubmatch(string(manual), -1)
+	if len(options) < 5 {
+		t.Fatalf("the manual names only %q", options)
+	}
+	for _, found := range options {
 		if !strings.Contains(help.String(), "\n  "+found[1]) {
 			t.Errorf("the help lacks the option %s", found[1])
 		}

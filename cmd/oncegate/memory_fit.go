@@ -36,7 +36,7 @@ func fitMemory(cfg *config.Config, environ []string, root fs.FS) (warnings []str
 	if isOwn {
 		limit, mebibytes = "GOMEMLIMIT", int64(math.Ceil(float64(needed)/(1<<20)))
 	}
-	return []string{fmt.Sprintf("Oncegate can run out of memory if all its tables fill up: raise %s to %dMiB, or lower the settings that docs/performance.md adds up", limit, mebibytes)}
+	return []string{fmt.Sprintf("Oncegate can run out of memory if all its tables fill up: raise %s to %dMiB, or lower the settings that docs/operating.md adds up", limit, mebibytes)}
 }
 
 // isInMemory reports whether a folder is on a tmpfs, or will be once it is created.

@@ -14,7 +14,7 @@ import (
 
 const redirectUsage = `oncegate redirect sets firewall rules that send connections to Kafka through
 Oncegate, and exits. The rules apply to the whole network namespace. Oncegate needs
-LISTEN_REDIRECTED=on; see docs/start.md#redirect.
+LISTEN_REDIRECTED=on; see docs/redirect.md.
 
 `
 

@@ -74,7 +74,7 @@ type Verdict struct {
 
 // Settle is the time between two searches that find nothing, in milliseconds. A broker may still be
 // handling a request whose connection has broken, and nothing can rule that out. But the longer Oncegate
-// waits, the less likely it is that the batch is stored afterwards (docs/compatibility.md).
+// waits, the less likely it is that the batch is stored afterwards (docs/hosted.md).
 const Settle = 1000
 
 // retained is how many batches of a producer are remembered, as by Kafka's brokers.

@@ -7,7 +7,7 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
-// Config holds every setting. The table in docs/configuration.md is generated
+// Config holds every setting. The table in docs/reference/settings.md is generated
 // from the doc tags.
 type Config struct {
 	UpstreamBrokers     Addresses     `env:"UPSTREAM_BROKERS" doc:"bootstrap addresses of the Kafka cluster; required, here or in UPSTREAM_PROPERTIES_FILE"`
@@ -15,7 +15,7 @@ type Config struct {
 	UpstreamDialTimeout time.Duration `env:"UPSTREAM_DIAL_TIMEOUT" envDefault:"10s" doc:"how long one connection attempt may take, TLS and SASL included"`
 	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"how long Oncegate keeps trying when [a broker fails](#when-oncegate-gives-up)"`
 	UpstreamRefresh     time.Duration `env:"UPSTREAM_REFRESH" envDefault:"30s" doc:"how often Oncegate asks for the cluster's brokers, leaders and topic ids"`
-	UpstreamIdempotence Choice        `env:"UPSTREAM_IDEMPOTENCE" envDefault:"auto" accept:"auto,broker,none" doc:"none: Kafka has [no idempotent producers](emulate.md), so Oncegate checks sequence numbers itself; broker: Kafka has them; auto: Oncegate finds out"`
+	UpstreamIdempotence Choice        `env:"UPSTREAM_IDEMPOTENCE" envDefault:"auto" accept:"auto,broker,none" doc:"none: Kafka has [no idempotent producers](../hosted.md#kafka-without-idempotence), so Oncegate checks sequence numbers itself; broker: Kafka has them; auto: Oncegate finds out"`
 	UpstreamAmbiguous   Choice        `env:"UPSTREAM_AMBIGUOUS" envDefault:"resend" accept:"resend,fail" doc:"what Oncegate does if Kafka has no idempotence, and a search can't show whether a batch is stored. resend: write it again, perhaps twice; fail: give the client a final error"`
 
 	UpstreamTLS                Switch `env:"UPSTREAM_TLS" envDefault:"off" doc:"encrypts the connections to brokers"`
@@ -56,7 +56,7 @@ type Config struct {
 	BrokerListenBase          Port     `env:"BROKER_LISTEN_BASE" unset:"LISTEN_ADDRESS's port + 1" doc:"the first port of the [range for the brokers](#the-brokers-ports)"`
 	BrokerListenCount         int      `env:"BROKER_LISTEN_COUNT" envDefault:"98" min:"1" max:"65535" doc:"the number of ports in the [range for the brokers](#the-brokers-ports)"`
 	AdvertisedHost            string   `env:"ADVERTISED_HOST" is:"host" unset:"LISTEN_ADDRESS's host" doc:"the host that clients are told to connect to"`
-	ListenRedirected          Switch   `env:"LISTEN_REDIRECTED" envDefault:"off" doc:"LISTEN_ADDRESS also takes connections to the brokers that Linux [redirects](redirect.md) to it"`
+	ListenRedirected          Switch   `env:"LISTEN_REDIRECTED" envDefault:"off" doc:"LISTEN_ADDRESS also takes connections to the brokers that Linux [redirects](../redirect.md) to it"`
 	ListenTLSCertFile         File     `env:"LISTEN_TLS_CERT_FILE" unset:"plaintext" doc:"clients connect with TLS: the certificate for ADVERTISED_HOST and its chain"`
 	ListenTLSKeyFile          File     `env:"LISTEN_TLS_KEY_FILE" doc:"the private key for LISTEN_TLS_CERT_FILE, unless the certificate's file holds it"`
 	ListenTLSKeyPassword      Secret   `env:"LISTEN_TLS_KEY_PASSWORD" doc:"the password of the private key for LISTEN_TLS_CERT_FILE"`
@@ -72,26 +72,26 @@ type Config struct {
 
 	MaxConnections     int           `env:"MAX_CONNECTIONS" envDefault:"10000" min:"1" max:"1000000" doc:"how many client connections may be open at a time; each remote machine gets at most half of them"`
 	MaxFrameBytes      Bytes         `env:"MAX_FRAME_BYTES" envDefault:"100MiB" min:"1024" max:"2147483647" doc:"the largest request that is accepted, like a broker's socket.request.max.bytes"`
-	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, new requests wait; a larger request goes alone; the default is [less under a memory limit](performance.md#sizing-a-sidecar)"`
+	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, new requests wait; a larger request goes alone; the default is [less under a memory limit](../operating.md#size-it)"`
 	FrameTimeout       time.Duration `env:"FRAME_TIMEOUT" envDefault:"30s" doc:"how long a client may take to send a request, also the first one on a new connection"`
 	ConnectionsMaxIdle time.Duration `env:"CONNECTIONS_MAX_IDLE" envDefault:"10m" doc:"how long a client connection may stay idle, like a broker's connections.max.idle.ms"`
 
-	DedupCacheBytes Bytes         `env:"DEDUP_CACHE_BYTES" envDefault:"64MiB" min:"65536" max:"1099511627776" doc:"memory for remembering [idle producers](#idle-producers); the default is [less under a memory limit](performance.md#sizing-a-sidecar)"`
+	DedupCacheBytes Bytes         `env:"DEDUP_CACHE_BYTES" envDefault:"64MiB" min:"65536" max:"1099511627776" doc:"memory for remembering [idle producers](#idle-producers); the default is [less under a memory limit](../operating.md#size-it)"`
 	DedupIdle       time.Duration `env:"DEDUP_IDLE" envDefault:"5m" doc:"a producer that has sent nothing for this long counts as idle"`
 	RaiseAcks       Raising       `env:"RAISE_ACKS" envDefault:"on" doc:"sends batches with acks=1 as acks=all, so that an acknowledged record survives the loss of a broker; such batches fail while fewer than min.insync.replicas replicas are in sync; never off for topics with an enforced rule; with always, batches with acks=0 are protected like those with acks=all, but their client still gets no response"`
 
 	Stamp      Switch        `env:"STAMP" envDefault:"on" doc:"adds a producer id to batches that have none, so that they can be sent again without being stored twice"`
 	InDoubtTTL time.Duration `env:"IN_DOUBT_TTL" envDefault:"10m" doc:"how long Oncegate recognises the retry of a producer with idempotence off"`
 
-	IdempotencyKeys     KeyRules      `env:"IDEMPOTENCY_KEYS" unset:"none" doc:"rules that say where messages have their [id](keys.md); each id is stored once, whoever sends it"`
+	IdempotencyKeys     KeyRules      `env:"IDEMPOTENCY_KEYS" unset:"none" doc:"rules that say where messages have their [id](rules.md); each id is stored once, whoever sends it"`
 	IdempotencyKeysFile File          `env:"IDEMPOTENCY_KEYS_FILE" doc:"a file with rules as in IDEMPOTENCY_KEYS; Oncegate reads it again when it changes"`
 	IdempotencyWindow   time.Duration `env:"IDEMPOTENCY_WINDOW" envDefault:"24h" doc:"how long Oncegate remembers an id, unless its rule has window="`
 	IdempotencyBytes    Bytes         `env:"IDEMPOTENCY_BYTES" envDefault:"64MiB" min:"65536" max:"68719476736" doc:"memory for ids, 40 bytes each; if it is full, the oldest are forgotten early"`
 	IdempotencyRebuild  Switch        `env:"IDEMPOTENCY_REBUILD" envDefault:"off" doc:"if Oncegate starts without its ids, it reads them from the topics; producers get retriable errors meanwhile"`
 
-	IdempotencyDeliveryHeaders match.Deliveries `env:"IDEMPOTENCY_DELIVERY_HEADERS" unset:"only those of well-known frameworks" doc:"further headers that mark a new delivery of a message, such as a retry counter; they are part of its [id](keys.md)"`
+	IdempotencyDeliveryHeaders match.Deliveries `env:"IDEMPOTENCY_DELIVERY_HEADERS" unset:"only those of well-known frameworks" doc:"further headers that mark a new delivery of a message, such as a retry counter; they are part of its [id](rules.md)"`
 
-	IdempotencyStore                   KeyStore `env:"IDEMPOTENCY_STORE" unset:"memory" doc:"a server that speaks the Redis protocol, for several Oncegates that [share their ids](keys.md#several-oncegates)"`
+	IdempotencyStore                   KeyStore `env:"IDEMPOTENCY_STORE" unset:"memory" doc:"a server that speaks the Redis protocol, for several Oncegates that [share their ids](../operating.md#the-shared-store)"`
 	IdempotencyStoreDown               Choice   `env:"IDEMPOTENCY_STORE_DOWN" envDefault:"reject" accept:"reject,forward" doc:"what happens while IDEMPOTENCY_STORE can't be used. reject: clients get a retriable error; forward: messages are stored without a check of their ids"`
 	IdempotencyStoreUser               string   `env:"IDEMPOTENCY_STORE_USER" unset:"the default user" doc:"the user for IDEMPOTENCY_STORE"`
 	IdempotencyStorePassword           Secret   `env:"IDEMPOTENCY_STORE_PASSWORD" doc:"the password of IDEMPOTENCY_STORE_USER"`
@@ -104,7 +104,7 @@ type Config struct {
 	IdempotencyStoreTLSKeyPasswordFile File     `env:"IDEMPOTENCY_STORE_TLS_KEY_PASSWORD_FILE" doc:"a file that holds IDEMPOTENCY_STORE_TLS_KEY_PASSWORD"`
 	IdempotencyStoreTLSServerName      string   `env:"IDEMPOTENCY_STORE_TLS_SERVER_NAME" is:"host" unset:"the server's host" doc:"the name that must be in the server's certificate"`
 
-	SchemaRegistryURL                URLs   `env:"SCHEMA_REGISTRY_URL" doc:"the Schema Registry in which [rules with avro:](schemas.md#avro) find the schemas of messages"`
+	SchemaRegistryURL                URLs   `env:"SCHEMA_REGISTRY_URL" doc:"the Schema Registry in which [rules with avro:](../schemas.md#avro) find the schemas of messages"`
 	SchemaRegistryUser               string `env:"SCHEMA_REGISTRY_USER" unset:"no login" doc:"the user or API key for SCHEMA_REGISTRY_URL (HTTP basic authentication)"`
 	SchemaRegistryPassword           Secret `env:"SCHEMA_REGISTRY_PASSWORD" doc:"the password of SCHEMA_REGISTRY_USER"`
 	SchemaRegistryPasswordFile       File   `env:"SCHEMA_REGISTRY_PASSWORD_FILE" doc:"a file that holds SCHEMA_REGISTRY_PASSWORD; read for each request"`

@@ -12,9 +12,9 @@ import (
 	"github.com/oncegate/oncegate/test/docs"
 )
 
-var update = flag.Bool("update", false, "rewrite the table in docs/configuration.md")
+var update = flag.Bool("update", false, "rewrite the table in docs/reference/settings.md")
 
-const docFile = "../../docs/configuration.md"
+const docFile = "../../docs/reference/settings.md"
 
 const (
 	begin = "<!-- settings:begin -->\n"

@@ -2,7 +2,7 @@ package config
 
 import "math"
 
-// The memory that has no setting, when all of it is in use. docs/performance.md has the same sum.
+// The memory that has no setting, when all of it is in use. docs/operating.md has the same sum.
 const (
 	baseBytes       = 100 << 20 // the program, decompressed batches and topics
 	ruleBytes       = 48 << 20  // dead letters, record keys, and the rules of producers

@@ -41,7 +41,7 @@ func groupOf(name string) string {
 	return title
 }
 
-// settingsTable returns the tables of all settings in docs/configuration.md, one for each group.
+// settingsTable returns the tables of all settings in docs/reference/settings.md, one for each group.
 func settingsTable() string {
 	var b strings.Builder
 	for _, g := range groups {

@@ -18,7 +18,7 @@
 //	go run ./test/bench ids          an id in a header, and in a JSON value of 1 KB
 //	go run ./test/bench real         clients against real Kafka
 //	go run ./test/bench all          all of these, into test/results/bench, and then:
-//	go run ./test/bench report       tables and plots of docs/performance.md and of the .txt files there
+//	go run ./test/bench report       tables and plots of docs/dev/measurements.md and of the .txt files there
 //	go run ./test/bench compare      this tree with -revision, by benchstat
 //
 // To pin processes to CPUs, run it under taskset, and name the subjects' CPUs with

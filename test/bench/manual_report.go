@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// This file writes the short tables of docs/performance.md. The full ones are in details.txt.
+// This file writes the short tables of the manual. The full ones are in details.txt.
 
 // writeLatency writes what Oncegate adds to the median request, with the null broker.
 func writeLatency(out io.Writer, all map[string]*lines) error {

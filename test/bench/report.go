@@ -57,8 +57,9 @@ type blocks map[string]func(io.Writer, map[string]*lines) error
 
 // pages are the documents that show results.
 var pages = map[string]blocks{
-	"performance.md": {
-		"sizing": writeSizing, "latency": writeLatency, "throughput": writeThroughput, "ids": writeIDThroughput,
+	"operating.md": {"sizing": writeSizing},
+	"dev/measurements.md": {
+		"latency": writeLatency, "throughput": writeThroughput, "ids": writeIDThroughput,
 	},
 	"../test/results/bench/details.txt": {
 		"none": writeNone, "cost": writeCost, keyCost: writeKeyCost, "keys": writeKeySizes, "runs": writeRuns,

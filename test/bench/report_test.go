@@ -38,8 +38,8 @@ func TestPerformanceIsCurrent(t *testing.T) {
 			t.Error("a document without its marks is accepted")
 		}
 		for _, file := range bytes.Split(text, []byte("]("))[1:] {
-			name, _, svg := strings.Cut(string(file[:min(len(file), 40)]), ".svg)")
-			name = strings.TrimPrefix(name, "../test/results/bench/")
+			target, _, _ := strings.Cut(string(file), ")")
+			name, svg := strings.CutSuffix(filepath.Base(target), ".svg")
 			if drawn, err := os.ReadFile(filepath.Join(dir, name+".svg")); svg && (err != nil || !bytes.Contains(drawn, []byte("<path"))) {
 				t.Errorf("results/%s.svg is shown, but not drawn: %v", name, err)
 			}

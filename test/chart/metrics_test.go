@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// metric is a metric in the table of docs/monitoring.md, which is made from the code.
+// metric is a metric in the table of docs/reference/metrics.md, which is made from the code.
 type metric struct {
 	kind   string
 	labels []string
@@ -28,7 +28,7 @@ var added = []string{"namespace", "pod"}
 
 func documented(t *testing.T) map[string]metric {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/monitoring.md")
+	text, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,12 +18,12 @@ import (
 
 const (
 	chartDir = "../../charts/oncegate/"
-	docFile  = "../../docs/kubernetes.md"
+	docFile  = chartDir + "README.md"
 	begin    = "<!-- values:begin -->\n"
 	end      = "<!-- values:end -->"
 )
 
-var update = flag.Bool("update", false, "write the table of values into docs/kubernetes.md")
+var update = flag.Bool("update", false, "write the schema's descriptions into the chart's README.md and values.yaml")
 
 // schema holds the fields of a JSON schema that are used here.
 type schema struct {
@@ -52,7 +53,7 @@ func (s *schema) accepted() string {
 	return "text"
 }
 
-// The table in docs/kubernetes.md agrees with values.yaml and its schema. Every value has
+// The table in the chart's README agrees with values.yaml and its schema. Every value has
 // a description and a default.
 func TestValuesAreDocumented(t *testing.T) {
 	var values map[string]any
@@ -63,6 +64,63 @@ func TestValuesAreDocumented(t *testing.T) {
 	rows.WriteString("| value | default | accepted | meaning |\n|---|---|---|---|\n")
 	describe(t, &rows, "", values, &s)
 	docs.Check(t, docFile, begin, end, rows.String(), *update, "go test ./test/chart -update")
+}
+
+const valuesHead = `# README.md has these values as a table. The comments are generated from values.schema.json:
+# go test ./test/chart -update
+`
+
+var (
+	keyLine      = regexp.MustCompile(`^( *)(\w+):`)
+	linkToManual = regexp.MustCompile(`\[([^]]*)\]\(\.\./\.\./([^)]*)\)`)
+)
+
+// Each value in values.yaml has its description from the schema as a comment.
+func TestValuesHaveComments(t *testing.T) {
+	var top schema
+	read(t, chartDir+"values.schema.json", json.Unmarshal, &top)
+	text, err := os.ReadFile(chartDir + "values.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := valuesHead
+	parents := []*schema{&top} // by depth; nil inside a value that is described as a whole
+	for line := range strings.Lines(string(text)) {
+		if strings.HasPrefix(strings.TrimSpace(line), "#") {
+			continue
+		}
+		if m := keyLine.FindStringSubmatch(line); m != nil {
+			indent, name := m[1], m[2]
+			depth := len(indent) / 2
+			var s *schema
+			if parent := parents[depth]; parent != nil {
+				s = parent.Properties[name]
+			}
+			if s != nil {
+				want += comment(indent, linkToManual.ReplaceAllString(s.Description, "$1 ($2)"))
+				if oneRow("."+name, s) {
+					s = nil
+				}
+			}
+			parents = append(parents[:depth+1], s)
+		}
+		want += line
+	}
+	docs.CheckFile(t, chartDir+"values.yaml", want, *update, "go test ./test/chart -update")
+}
+
+// comment returns a text as a YAML comment, in lines of at most 100 characters.
+func comment(indent, text string) string {
+	var done string
+	line := indent + "#"
+	for word := range strings.FieldsSeq(text) {
+		if len(line)+len(word) >= 100 {
+			done += line + "\n"
+			line = indent + "#"
+		}
+		line += " " + word
+	}
+	return done + line + "\n"
 }
 
 func read(t *testing.T, path string, unmarshal func([]byte, any) error, into any) {

@@ -260,13 +260,13 @@ func line(text string) string {
 func TestClientsAreDocumented(t *testing.T) {
 	b := &book{results: readResults(t, "../results/clients.jsonl")}
 	docs.Check(t, "../results/clients.txt", "<!-- clients -->\n", "<!-- /clients -->", b.summary(), *update, "go test ./test/clients -run Documented -update")
-	page, err := os.ReadFile("../../docs/compatibility.md")
+	page, err := os.ReadFile("../../docs/dev/testing.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, v := range []string{kafka.V40, kafka.V44} {
 		if !strings.Contains(string(page), "\n| "+v+" | ") {
-			t.Errorf("docs/compatibility.md does not say that Kafka %s is tested", v)
+			t.Errorf("docs/dev/testing.md does not say that Kafka %s is tested", v)
 		}
 	}
 }

@@ -21,6 +21,7 @@ var releases = []string{
 	firstWithKeys,
 	"965a731",
 	"5c7dbd42",
+	"99d7c2d2",
 }
 
 // firstWithKeys is the first release that has rules, a shared store and accounts. Its rules have no options.

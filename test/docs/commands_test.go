@@ -98,7 +98,8 @@ func TestCommands(t *testing.T) {
 	}
 	environ := standInEnviron(t, w.environ("NOT_RUN="+notRun, "REAL_HELM="+filepath.Join(strings.TrimSpace(string(chartTools)), "helm")))
 	for _, b := range blocks(t, "sh", "console") {
-		if strings.HasPrefix(b.name, tutorial) { // TestTutorial runs these
+		if path, _, _ := strings.Cut(b.name, ":"); path == tutorial || path == putItIn || path == ids {
+			// TestTutorial and TestWholeExample run these.
 			continue
 		}
 		t.Run(b.name, func(t *testing.T) {

@@ -17,21 +17,21 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "bring the messages in docs/troubleshooting.md up to date")
+var update = flag.Bool("update", false, "bring the messages in docs/reference/messages.md up to date")
 
-const troubleshooting = root + "docs/troubleshooting.md"
+const messagesPage = root + "docs/reference/messages.md"
 
 // unexplained is the heading under which -update lists new messages.
 const unexplained = "\n## Not explained yet\n\n"
 
-// explained is a message in docs/troubleshooting.md: a code span, and a comment
+// explained is a message in docs/reference/messages.md: a code span, and a comment
 // that names the file of the message.
 var explained = regexp.MustCompile("`([^`]+)`<!-- (\\S+) -->")
 
-// Every message that users see is explained in docs/troubleshooting.md, and that
+// Every message that users see is explained in docs/reference/messages.md, and that
 // page explains no others.
 func TestMessagesAreExplained(t *testing.T) {
-	text, err := os.ReadFile(troubleshooting)
+	text, err := os.ReadFile(messagesPage)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,14 +72,14 @@ func TestMessagesAreExplained(t *testing.T) {
 	switch {
 	case page == string(text):
 	case *update:
-		if err := os.WriteFile(troubleshooting, []byte(page), 0o644); err != nil {
+		if err := os.WriteFile(messagesPage, []byte(page), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	default:
-		t.Error("docs/troubleshooting.md and the code differ, see above; go test ./test/docs -run Messages -update corrects the page")
+		t.Error("docs/reference/messages.md and the code differ, see above; go test ./test/docs -run Messages -update corrects the page")
 	}
 	if strings.Contains(page, unexplained) {
-		t.Error("docs/troubleshooting.md has messages that are not explained yet: give each a row")
+		t.Error("docs/reference/messages.md has messages that are not explained yet: give each a row")
 	}
 }
 

@@ -21,6 +21,11 @@ type page struct {
 	blocks []block
 }
 
+// isPointer reports whether the page only leads from an address of earlier releases to its subject.
+func (p *page) isPointer() bool {
+	return strings.HasPrefix(p.text, "<!-- Earlier releases print this address. -->")
+}
+
 // block is a fenced code block.
 type block struct {
 	name     string // page and line
@@ -38,12 +43,14 @@ var languages = []string{"sh", "console", "text", "ini", "yaml", "go", "java", "
 func pages(t *testing.T) (all []page) {
 	t.Helper()
 	paths := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}
-	inDocs, err := filepath.Glob(root + "docs/*.md")
-	if err != nil || len(inDocs) < 10 {
-		t.Fatalf("%d pages in docs, %v", len(inDocs), err)
-	}
-	for _, path := range inDocs {
-		paths = append(paths, strings.TrimPrefix(path, root))
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "examples/*/README.md", "charts/*/README.md"} {
+		found, err := filepath.Glob(root + pattern)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("no page is like %s: %v", pattern, err)
+		}
+		for _, path := range found {
+			paths = append(paths, strings.TrimPrefix(path, root))
+		}
 	}
 	for _, path := range paths {
 		all = append(all, readPage(t, path))
@@ -161,9 +168,9 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-var mention = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
+var mention = regexp.MustCompile(`\b(docs|examples)/[\w/-]+\.md\b`)
 
-// Code, chart and scripts mention only pages that are there.
+// Code, chart and scripts mention only pages that are there, and no pointers.
 func TestMentionedPagesExist(t *testing.T) {
 	mentions := 0
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -177,7 +184,7 @@ func TestMentionedPagesExist(t *testing.T) {
 			return nil
 		}
 		switch filepath.Ext(path) {
-		case ".go", ".yaml", ".tpl", ".txt", ".json", ".sh", "":
+		case ".go", ".yaml", ".tpl", ".txt", ".json", ".sh", ".html", ".mk", "":
 		default:
 			return nil
 		}
@@ -186,6 +193,8 @@ func TestMentionedPagesExist(t *testing.T) {
 			mentions++
 			if _, err := os.Stat(root + m); err != nil {
 				t.Errorf("%s mentions %s, which does not exist", strings.TrimPrefix(path, root), m)
+			} else if to := readPage(t, m); to.isPointer() {
+				t.Errorf("%s mentions %s, which only points to another page", strings.TrimPrefix(path, root), m)
 			}
 		}
 		return err

@@ -21,7 +21,7 @@ import (
 	"github.com/oncegate/oncegate/test/wait"
 )
 
-// object has the fields of Kubernetes objects that the tests of docs/payments.md read.
+// object has the fields of Kubernetes objects that the tests of examples/payments read.
 type object struct {
 	Kind       string
 	StringData map[string]string `yaml:"stringData"`
@@ -35,18 +35,17 @@ type object struct {
 	}
 }
 
-// manifest is the manifest of docs/payments.md, by the objects' kinds.
+// manifest is the manifest of examples/payments, by the objects' kinds.
 type manifest map[string]object
 
 func readManifest(t *testing.T) manifest {
 	t.Helper()
-	all := readPage(t, "docs/payments.md").blocks
-	i := slices.IndexFunc(all, func(b block) bool { return b.language == "yaml" })
-	if i < 0 {
-		t.Fatal("the page has no manifest")
+	text, err := os.ReadFile(root + "examples/payments/payments.yaml")
+	if err != nil {
+		t.Fatal(err)
 	}
 	m := make(manifest)
-	decoder := yaml.NewDecoder(strings.NewReader(all[i].text))
+	decoder := yaml.NewDecoder(strings.NewReader(string(text)))
 	for {
 		var o object
 		err := decoder.Decode(&o)

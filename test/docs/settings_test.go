@@ -29,7 +29,7 @@ func TestSettingsExist(t *testing.T) {
 	}
 	named := 0
 	for _, p := range pages(t) {
-		if p.path == "CHANGELOG.md" || p.path == "docs/upgrading.md" { // they name former ones
+		if p.path == "CHANGELOG.md" { // it names former ones
 			continue
 		}
 		for _, m := range span.FindAllStringSubmatch(p.text, -1) {

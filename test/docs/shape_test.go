@@ -21,30 +21,86 @@ func linked(all ...page) map[string]bool {
 	return paths
 }
 
-// Alerts, messages and packages of releases name these pages and headings. TestAlertsHaveARunbook
-// checks the alerts' headings.
+// Alerts, messages, help texts and packages of releases name these pages and headings. Each still has
+// a word of its subject, or links to a page that has it. TestAlertsHaveARunbook checks the alerts' headings.
 func TestReleasedAddressesLeadSomewhere(t *testing.T) {
 	t.Parallel()
-	for _, address := range []string{
-		"commands.md", "compatibility.md#kafka-without-idempotence", "configuration.md", "emulate.md",
-		"guarantees.md#exceptions", "keys.md#several-oncegates", "kubernetes.md", "performance.md",
-		"redirect.md", "runbook.md", "security.md", "start.md#redirect",
+	for address, subject := range map[string]string{
+		"caveats.md":       "## Without ids",
+		"commands.md":      "## audit",
+		"compatibility.md": "kafkajs",
+		"compatibility.md#kafka-without-idempotence": "UPSTREAM_IDEMPOTENCE=none",
+		"configuration.md":                           "UPSTREAM_GIVE_UP",
+		"emulate.md":                                 "UPSTREAM_IDEMPOTENCE=none",
+		"guarantees.md#exceptions":                   "## Without ids",
+		"keys.md":                                    "dead-letter=",
+		"keys.md#several-oncegates":                  "noeviction",
+		"kubernetes.md":                              "oncegate.io/inject",
+		"kubernetes.md#redirect":                     "oncegate.io/redirect-ports",
+		"kubernetes.md#the-injector":                 "8444",
+		"performance.md":                             "twice `MEMORY_BUDGET_BYTES`",
+		"performance.md#sizing-a-sidecar":            "twice `MEMORY_BUDGET_BYTES`",
+		"redirect.md":                                "LISTEN_REDIRECTED",
+		"runbook.md":                                 "OncegateUpstreamDown",
+		"schemas.md#avro":                            "Schema Registry",
+		"security.md":                                "LISTEN_SASL_FILE",
+		"start.md#redirect":                          "LISTEN_REDIRECTED",
 	} {
 		file, anchor, hasAnchor := strings.Cut(address, "#")
 		p := readPage(t, "docs/"+file)
-		if hasAnchor && !p.anchors()[anchor] {
-			t.Errorf("%s leads to no heading", address)
+		if hasAnchor {
+			p.text = p.section(anchor)
+		}
+		text := p.text
+		for path := range linked(p) {
+			if filepath.Ext(path) == ".md" && !strings.Contains(path, ":/") {
+				text += readPage(t, path).text
+			}
+		}
+		if !strings.Contains(text, subject) {
+			t.Errorf("%s does not lead to %q", address, subject)
 		}
 	}
 }
 
+// section returns the text between the heading with this anchor and the next heading.
+func (p *page) section(anchor string) string {
+	for part := range strings.SplitSeq(p.text, "\n#") {
+		if head := (page{text: "#" + part}); head.anchors()[anchor] {
+			return part
+		}
+	}
+	return ""
+}
+
+// The README links to each page. No page links to a pointer.
 func TestReadmeLeadsToEachPage(t *testing.T) {
 	t.Parallel()
-	fromReadme := linked(readPage(t, "README.md"))
-	for _, p := range pages(t) {
-		if p.path != "README.md" && !fromReadme[p.path] {
+	all := pages(t)
+	fromReadme, fromAny := linked(readPage(t, "README.md")), linked(all...)
+	for _, p := range all {
+		switch {
+		case p.isPointer() && fromAny[p.path]:
+			t.Errorf("a page links to %s, which only points to another page", p.path)
+		case !p.isPointer() && p.path != "README.md" && !fromReadme[p.path]:
 			t.Errorf("README.md has no link to %s", p.path)
 		}
+	}
+}
+
+// The pages that every user must read take half an hour.
+func TestThePathIsShort(t *testing.T) {
+	t.Parallel()
+	words := 0
+	for _, path := range []string{tutorial, "docs/how-it-works.md", putItIn, ids, "docs/guarantees.md"} {
+		text, err := os.ReadFile(root + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		words += len(strings.Fields(string(text)))
+	}
+	if words > 6000 {
+		t.Errorf("the path has %d words; move what few readers need to a guide, or to the known limits", words)
 	}
 }
 

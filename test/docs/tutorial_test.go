@@ -15,26 +15,40 @@ import (
 	"github.com/oncegate/oncegate/test/wait"
 )
 
-const tutorial = "docs/tutorial.md"
+// These pages have commands that build on each other.
+const (
+	tutorial = "docs/tutorial.md"
+	putItIn  = "docs/start.md"
+	ids      = "docs/ids.md"
+)
 
 // numbersVary is the line before a block whose numbers depend on chance.
 const numbersVary = "<!-- numbers vary -->"
 
-// tutorialBinary is set in the process that runs the tutorial's commands. It names Oncegate's binary.
+// tutorialBinary is set in the process that runs a page's commands. It names Oncegate's binary.
 const tutorialBinary = "ONCEGATE_TUTORIAL_BINARY"
 
-// The tutorial's commands print what the page shows. They run unchanged, so they need the
-// ports on the page. The test therefore starts itself again in a network namespace of its own.
+// The tutorial's commands print what the page shows.
 //
 // The demo loses 15 % of the acknowledgements. So the chance that 100 payments lose none, and
 // that the test fails for this reason, is 1 in 10 million.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
+	asReader(t, func(r *reader) {
+		r.follow(stepsOf(t, readPage(t, tutorial)))
+	})
+}
+
+// asReader calls follow with a reader in an empty folder. The pages' commands need the ports on
+// the page. So the test starts itself again, in a network namespace of its own.
+func asReader(t *testing.T, follow func(*reader)) {
 	if binary := os.Getenv(tutorialBinary); binary != "" {
-		followTutorial(t, binary)
+		r := &reader{T: t, folder: t.TempDir()}
+		r.environ = []string{"HOME=" + r.folder, "PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH")}
+		follow(r)
 		return
 	}
-	for _, tool := range []string{"unshare", "ip", "kcat", "curl"} {
+	for _, tool := range []string{"unshare", "ip", "kcat"} {
 		kafka.RequireTools(t, kafka.Tool(tool))
 	}
 	if out, err := inNewNetwork("true").CombinedOutput(); err != nil {
@@ -49,7 +63,7 @@ func TestTutorial(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
-	cmd := inNewNetwork(self, "-test.run=^TestTutorial$", "-test.v", "-test.timeout=10m")
+	cmd := inNewNetwork(self, "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=10m")
 	cmd.Env = append(os.Environ(), tutorialBinary+"="+binary)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	p, err := process.Start(cmd)
@@ -81,6 +95,9 @@ type step struct {
 	varies         bool
 }
 
+// continued joins the lines of one command.
+var continued = strings.NewReplacer("\\\n", "", "|\n", "|")
+
 func stepsOf(t *testing.T, p page) (steps []step) {
 	t.Helper()
 	for _, b := range p.blocks {
@@ -88,10 +105,13 @@ func stepsOf(t *testing.T, p page) (steps []step) {
 			steps = append(steps, step{where: b.name, command: b.text})
 			continue
 		}
+		if b.language == "text" {
+			continue
+		}
 		if !strings.HasPrefix(b.text, "$ ") {
 			t.Fatalf("%s begins with no command", b.name)
 		}
-		for line := range strings.Lines(strings.ReplaceAll(b.text, "\\\n", "")) {
+		for line := range strings.Lines(continued.Replace(b.text)) {
 			line = strings.TrimSpace(line)
 			if command, ok := strings.CutPrefix(line, "$ "); ok {
 				steps = append(steps, step{where: b.name, command: command, varies: b.note == numbersVary})
@@ -110,7 +130,8 @@ var (
 )
 
 // missing returns the first line of the page that out lacks, or "" if it has all in order.
-// A line that ends with "…" may go on. Numbers that vary must still agree on being zero.
+// A line that ends with "…" may go on, and one that also begins with it may stand anywhere in a line.
+// Numbers that vary must still agree on being zero.
 func (s *step) missing(out string) string {
 	plain := func(line string) string {
 		line = logTime.ReplaceAllString(line, "")
@@ -125,7 +146,8 @@ func (s *step) missing(out string) string {
 			break
 		}
 		want, goesOn := strings.CutSuffix(plain(left[0]), " …")
-		if got := plain(line); got == want || goesOn && strings.HasPrefix(got, want) {
+		want, anywhere := strings.CutPrefix(want, "… ")
+		if got := plain(line); got == want || goesOn && strings.HasPrefix(got, want) || anywhere && strings.Contains(got, want) {
 			left = left[1:]
 		}
 	}
@@ -135,28 +157,28 @@ func (s *step) missing(out string) string {
 	return left[0]
 }
 
-// reader follows the tutorial in an empty folder.
+// reader follows pages in an empty folder.
 type reader struct {
 	*testing.T
 	folder  string
 	environ []string
+	sourced string // the command that reads the settings into the terminal
 }
 
-func followTutorial(t *testing.T, binary string) {
-	r := reader{T: t, folder: t.TempDir()}
-	r.environ = []string{"HOME=" + r.folder, "PATH=" + filepath.Dir(binary) + ":" + os.Getenv("PATH")}
-	steps := stepsOf(t, readPage(t, tutorial))
+func (r *reader) follow(steps []step) {
 	if len(steps) < 10 {
-		t.Fatalf("only %d commands were found", len(steps))
+		r.Fatalf("only %d commands were found", len(steps))
 	}
 	var proxy *process.Process
 	for _, s := range steps {
 		switch {
-		case strings.HasSuffix(s.command, " --stay"):
+		case strings.HasPrefix(s.command, "source "):
+			r.sourced = s.command + "\n"
+		case strings.HasSuffix(s.command, " --stay"), strings.HasPrefix(s.command, "redis-server "):
 			r.leaveRunning(s)
 		case strings.HasSuffix(s.command, " oncegate"):
 			if proxy != nil && !proxy.Terminate(wait.Limit) {
-				t.Fatalf("%s: the first Oncegate does not end", s.where)
+				r.Fatalf("%s: the first Oncegate does not end", s.where)
 			}
 			proxy = r.leaveRunning(s)
 		default:
@@ -166,10 +188,10 @@ func followTutorial(t *testing.T, binary string) {
 }
 
 // run runs a command to its end, and checks its output.
-func (r reader) run(s step) {
+func (r *reader) run(s step) {
 	r.Helper()
 	// As in a terminal, a command that ends by SIGKILL prints "Killed".
-	out, err := shell(r.T, r.folder, r.environ, s.command+"\n[ $? != 137 ] || echo Killed")
+	out, err := shell(r.T, r.folder, r.environ, r.sourced+s.command+"\n[ $? != 137 ] || echo Killed")
 	r.Logf("$ %s\n%s", s.command, out)
 	if err != nil {
 		r.Fatalf("%s: %v", s.where, err)
@@ -180,14 +202,14 @@ func (r reader) run(s step) {
 }
 
 // leaveRunning starts a command, and waits until it has printed the lines of the page.
-func (r reader) leaveRunning(s step) *process.Process {
+func (r *reader) leaveRunning(s step) *process.Process {
 	r.Helper()
 	log, err := os.Create(filepath.Join(r.TempDir(), "log"))
 	if err != nil {
 		r.Fatal(err)
 	}
 	defer log.Close()
-	cmd := exec.Command("bash", "-c", "exec env "+s.command)
+	cmd := exec.Command("bash", "-c", r.sourced+"exec env "+s.command)
 	cmd.Dir, cmd.Env = r.folder, r.environ
 	cmd.Stdout, cmd.Stderr = log, log
 	p, err := process.Start(cmd)

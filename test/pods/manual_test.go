@@ -18,10 +18,7 @@ func TestManual(t *testing.T) {
 		t.Skip("not in the short form")
 	}
 	load(t)
-	steps := blocks(section(t, "kubernetes.md", "From nothing to a first pod"))
-	if len(steps) != 4 {
-		t.Fatalf("the manual has %d steps, and this test knows 4", len(steps))
-	}
+	steps := firstSteps(t)
 	install, annotate, verify := steps[1], steps[2], steps[3]
 	s := newStage(t, "manual")
 	ours, control := s.control(t, "payments"), s.control(t, "control")
@@ -58,10 +55,27 @@ func TestManual(t *testing.T) {
 	control.expectDuplicates(t)
 }
 
-// section returns the text under a heading of a page in docs.
+// firstSteps returns the code blocks of "From nothing to a first pod".
+func firstSteps(t *testing.T) []string {
+	t.Helper()
+	steps := blocks(section(t, "docs/kubernetes.md", "From nothing to a first pod"))
+	if len(steps) != 4 {
+		t.Fatalf("the manual has %d steps, and this test knows 4", len(steps))
+	}
+	return steps
+}
+
+// The pages have all that TestManual and TestPayments take from them. This test needs no cluster.
+func TestPagesHaveTheirSteps(t *testing.T) {
+	t.Parallel()
+	firstSteps(t)
+	readExample(t)
+}
+
+// section returns the text under a heading of a page.
 func section(t *testing.T, page, heading string) string {
 	t.Helper()
-	whole, err := os.ReadFile("../../docs/" + page)
+	whole, err := os.ReadFile("../../" + page)
 	check(t, err)
 	_, text, _ := strings.Cut(string(whole), "## "+heading+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")

@@ -2,7 +2,6 @@ package pods
 
 import (
 	"bufio"
-	"fmt"
 	"net/http"
 	"path/filepath"
 	"regexp"
@@ -17,8 +16,8 @@ import (
 
 const payments space = "payments"
 
-// TestPayments follows steps 1 to 4 of docs/payments.md, with a private CA. The manifest, the
-// commands and the expected counts are read from the page.
+// TestPayments follows steps 1 to 4 of examples/payments/README.md, with a private CA. The manifest,
+// the commands and the expected counts are read from that folder.
 //
 // The node reaches no registry. So it gets Oncegate's image directly, and the images of Redis and
 // kcat are made of this machine's programs.
@@ -27,10 +26,7 @@ func TestPayments(t *testing.T) {
 		t.Skip("not in the short form")
 	}
 	load(t)
-	install := readStep(t, "1. Install Oncegate", 1)
-	topics := readStep(t, "2. Create the topics and the ACLs", 1)
-	apply := readStep(t, "3. Apply the manifest", 2)
-	drill := readStep(t, "4. Run the drill", 2)
+	e := readExample(t)
 	borrow(t, "redis:7.0", "redis-server")
 	borrow(t, "edenhill/kcat:1.7.1", "kcat", "sh", "seq", "date", "sleep")
 	provideVolume(t)
@@ -44,41 +40,35 @@ func TestPayments(t *testing.T) {
 		s.removeAfter(t)
 	}
 	chart.uninstallAfter(t)
-	r.run(t, without(t, install.blocks[0], "docker "))
-	r.run(t, topics.blocks[0])
-
-	r.run(t, apply.quoted(t, "kubectl create namespace"))
-	r.run(t, apply.quoted(t, "kubectl create secret"))
-	const indent = "\n        "
-	const inject = indent + `oncegate.io/inject: "true"`
-	text := replace(t, apply.blocks[0], "the-password-of-the-kafka-user", secured.Secret)
-	text = replace(t, text, inject, inject+indent+apply.quoted(t, "oncegate.io/files")+indent+apply.quoted(t, "oncegate.io/env.UPSTREAM_TLS_CA_FILE"))
-	r.write(t, "payments.yaml", text)
-	verdict := r.run(t, apply.blocks[1])
+	for _, script := range e.prepare {
+		r.run(t, script)
+	}
+	r.write(t, "payments.yaml", e.manifests[0])
+	verdict := r.run(t, e.apply)
 	if strings.Contains(verdict, "there are no records in drill") { // the page says to repeat the check then
 		until(t, "a payment is stored", func() bool { return r.stored(t, "drill") > 0 })
-		lines := slices.Collect(strings.Lines(apply.blocks[1]))
+		lines := slices.Collect(strings.Lines(e.apply))
 		verdict = r.run(t, lines[len(lines)-1])
 	}
 	if !regexp.MustCompile(`(?m)^Ready\b`).MatchString(verdict) {
 		t.Error(`the check does not say "Ready"`)
 	}
-	r.drill(t, drill, 1)
-	r.openStatusPage(t, drill.quoted(t, "kubectl port-forward"), drill.quoted(t, "http://localhost"))
+	r.drill(t, e, 1)
+	r.openStatusPage(t, e.forward, e.page)
 
 	old := paymentPods(t)
-	r.write(t, "payments.yaml", replace(t, text, drill.quoted(t, "pay-"), "again-"))
+	r.write(t, "payments.yaml", e.manifests[1])
 	r.run(t, "kubectl apply -f payments.yaml")
 	until(t, "the old pods are gone", func() bool {
 		return !slices.ContainsFunc(paymentPods(t), func(pod string) bool { return slices.Contains(old, pod) })
 	})
-	r.drill(t, drill, 2)
+	r.drill(t, e, 2)
 }
 
 // drill kills a pod and a broker while the pods send, and counts. round begins at 1.
-func (r *reader) drill(t *testing.T, s step, round int64) {
+func (r *reader) drill(t *testing.T, e example, round int64) {
 	t.Helper()
-	logs, audit, _ := strings.Cut(s.blocks[1], "\n")
+	logs, audit, _ := strings.Cut(e.count, "\n")
 	done := func() int {
 		out, _ := try(r.shell(logs)) // it fails while a pod starts
 		return strings.Count(out, "sent all payments")
@@ -86,8 +76,7 @@ func (r *reader) drill(t *testing.T, s step, round int64) {
 	before := r.stored(t, "drill")
 	until(t, "payments are stored", func() bool { return r.stored(t, "drill") >= before+20 })
 
-	// The page allows to kill a broker's process instead of its pod.
-	r.run(t, without(t, s.blocks[0], "kubectl delete pod -n kafka "))
+	r.run(t, e.killPod)
 	r.kafka.Broker(1).Kill()
 	if done() > 0 {
 		t.Fatal("a pod has finished before the kills, so the drill proves nothing")
@@ -100,7 +89,7 @@ func (r *reader) drill(t *testing.T, s step, round int64) {
 		goal := handled() + 100
 		until(t, "the pods go on", func() bool { return handled() >= goal || done() == 3 })
 	}
-	want := s.quoted(t, fmt.Sprint("records: ", round*1000))
+	want := e.records[round-1]
 	if out := r.run(t, audit); !strings.Contains(out, want+",") || !strings.Contains(out, "Nothing found") {
 		t.Errorf(`the audit does not report %q and "Nothing found"`, want)
 	}
@@ -147,7 +136,45 @@ func borrow(t *testing.T, image string, programs ...string) {
 	loadImage(t, archive)
 }
 
-// step is a section of docs/payments.md.
+// example is what the test takes from examples/payments.
+type example struct {
+	prepare               []string // the commands before the manifest
+	apply, killPod, count string   // commands, too
+	forward, page         string   // a command, and the address that it opens
+	// The drill has two rounds.
+	manifests, records [2]string
+}
+
+func readExample(t *testing.T) (e example) {
+	t.Helper()
+	install := readStep(t, "1. Install Oncegate", 1)
+	topics := readStep(t, "2. Create the topics and the ACLs", 1)
+	apply := readStep(t, "3. Apply the manifest", 1)
+	drill := readStep(t, "4. Run the drill", 2)
+	e.prepare = []string{
+		without(t, install.blocks[0], "docker "),
+		topics.blocks[0],
+		apply.quoted(t, "kubectl create namespace"),
+		apply.quoted(t, "kubectl create secret"),
+	}
+	e.apply = apply.blocks[0]
+	// The page allows to kill a broker's process instead of its pod.
+	e.killPod = without(t, drill.blocks[0], "kubectl delete pod -n kafka ")
+	e.count = drill.blocks[1]
+	e.forward = drill.quoted(t, "kubectl port-forward")
+	e.page = drill.quoted(t, "http://localhost")
+	e.records = [2]string{drill.quoted(t, "records: 1000"), drill.quoted(t, "records: 2000")}
+
+	const indent = "\n        "
+	const inject = indent + `oncegate.io/inject: "true"`
+	text := readFile(t, "../../examples/payments/payments.yaml")
+	text = replace(t, text, "the-password-of-the-kafka-user", secured.Secret)
+	text = replace(t, text, inject, inject+indent+apply.quoted(t, "oncegate.io/files")+indent+apply.quoted(t, "oncegate.io/env.UPSTREAM_TLS_CA_FILE"))
+	e.manifests = [2]string{text, replace(t, text, drill.quoted(t, "pay-"), "again-")}
+	return e
+}
+
+// step is a section of examples/payments/README.md.
 type step struct {
 	text   string
 	blocks []string
@@ -156,7 +183,7 @@ type step struct {
 // readStep returns a section, which must have n code blocks.
 func readStep(t *testing.T, heading string, n int) step {
 	t.Helper()
-	s := step{text: section(t, "payments.md", heading)}
+	s := step{text: section(t, "examples/payments/README.md", heading)}
 	s.blocks = blocks(s.text)
 	if len(s.blocks) != n {
 		t.Fatalf("%q has %d code blocks, and this test knows %d", heading, len(s.blocks), n)

@@ -17,7 +17,7 @@ import (
 	"github.com/oncegate/oncegate/test/tap"
 )
 
-// reader has what docs/payments.md expects of its reader: three brokers with TLS, logins and ACLs,
+// reader has what examples/payments/README.md expects of its reader: three brokers with TLS, logins and ACLs,
 // Kafka's tools, and a folder with the chart, ca.pem and admin.properties.
 type reader struct {
 	dir       string

@@ -23,7 +23,7 @@ else
   lacks=$(node/lacks.sh)
   if [ -z "$lacks" ] && ! node/programs.sh >/dev/null; then lacks="its programs can't be downloaded"; fi
   if [ -n "$lacks" ]; then
-    echo "*** NOT RUN: make pods can't start a node here: $lacks. docs/testing.md says how to use kind." | tee -a "${NOT_RUN_FILE:-/dev/null}"
+    echo "*** NOT RUN: make pods can't start a node here: $lacks. docs/dev/testing.md says how to use kind." | tee -a "${NOT_RUN_FILE:-/dev/null}"
     exit 0
   fi
   cluster=(setpriv --pdeathsig TERM node/with.sh) # the node goes when this script is killed

@@ -8,7 +8,10 @@ import (
 	"testing"
 )
 
-const pagePath = "../../docs/recipes.md"
+const (
+	pagePath    = "../../docs/recipes.md"
+	resultsPath = "../../docs/dev/measurements.md"
+)
 
 // recipe is the heading of a section of the page.
 type recipe string
@@ -83,17 +86,17 @@ func replace(t *testing.T, text, example, own string) string {
 	return strings.ReplaceAll(text, example, own)
 }
 
-// report logs a row of the page's table. With -update, it writes the row, unless the test has failed.
+// report logs a row of the table of results. With -update, it writes the row, unless the test has failed.
 func report(t *testing.T, label string, alone, gated tally) {
 	t.Helper()
 	row := fmt.Sprintf("| %s | %d | %d | %d | %d |", label, gated.meant, alone.duplicates, gated.duplicates, gated.missing)
 	t.Log(row)
-	page, old := readFile(t, pagePath), regexp.MustCompile(`(?m)^\| `+regexp.QuoteMeta(label)+` \|.*$`)
+	page, old := readFile(t, resultsPath), regexp.MustCompile(`(?m)^\| `+regexp.QuoteMeta(label)+` \|.*$`)
 	if !old.MatchString(page) {
-		t.Errorf("the page's table has no row %q", label)
+		t.Errorf("the table of results has no row %q", label)
 	}
 	if *update && !t.Failed() {
-		writeFile(t, pagePath, old.ReplaceAllLiteralString(page, row))
+		writeFile(t, resultsPath, old.ReplaceAllLiteralString(page, row))
 	}
 }
 

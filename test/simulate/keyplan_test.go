@@ -153,7 +153,7 @@ func (b *clientBatch) recordName(i int) string {
 	return fmt.Sprintf("%s.%d.%d.%d", b.c.name, b.part.index, b.place, i)
 }
 
-// keyOf returns what makes a record unique, as docs/keys.md defines it. has is false if the record
+// keyOf returns what makes a record unique, as docs/reference/rules.md defines it. has is false if the record
 // has no key.
 func (p keysPlan) keyOf(content string) (key string, has bool) {
 	switch p.by {

@@ -4,7 +4,7 @@
 //	func TestUncleanElection_Slow(t *testing.T) {
 //		tier.SkipUnlessNamed(t)
 //
-// docs/testing.md lists the suffixes.
+// docs/dev/testing.md lists the suffixes.
 package tier
 
 import (

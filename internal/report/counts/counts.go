@@ -1,5 +1,5 @@
 // Package counts counts the messages that were sent twice, by their outcome. It also counts the messages that
-// are affected by one of the exceptions in docs/caveats.md.
+// are affected by one of the limits in docs/reference/limits.md.
 package counts
 
 import "sync/atomic"

@@ -1,6 +1,6 @@
 package counts
 
-// Exception is one of the exceptions in docs/caveats.md that Oncegate can detect when they happen.
+// Exception is one of the limits in docs/reference/limits.md that Oncegate can detect when they happen.
 type Exception uint8
 
 // These are the exceptions. With OtherPartition to Unreadable, the message is probably stored twice.

@@ -57,10 +57,10 @@ func (c *checker) checkBrokers(all []*visit) {
 	case c.emulates() && c.Cluster.Idempotence == Yes:
 		c.Note("Kafka seems to have idempotence, and Oncegate doesn't use it", "remove UPSTREAM_IDEMPOTENCE=none, unless Kafka refuses the batches of idempotent producers")
 	case c.emulates():
-		c.Note("Kafka has no idempotence, so Oncegate recognises retries alone: in rare cases, one is stored twice", "use sidecars, or a gateway with one replica (docs/emulate.md)")
+		c.Note("Kafka has no idempotence, so Oncegate recognises retries alone: in rare cases, one is stored twice", "use sidecars, or a gateway with one replica (docs/hosted.md)")
 	case len(lacking) > 0:
 		c.Problem(fmt.Sprintf("%d of %d brokers have no idempotence, so Oncegate can't protect producers: %v", len(lacking), reached, lacking[0].noID),
-			"use a cluster that supports idempotent producers, or set UPSTREAM_IDEMPOTENCE=none (docs/emulate.md)")
+			"use a cluster that supports idempotent producers, or set UPSTREAM_IDEMPOTENCE=none (docs/hosted.md)")
 	case c.Cluster.ProducerIDs == No:
 		c.Problem("Oncegate's user gets no producer id from Kafka, since it lacks rights",
 			"give it WRITE and READ on the topics that clients write to; before Kafka 2.8 also IDEMPOTENT_WRITE on the cluster")
@@ -84,7 +84,7 @@ func promises(cluster Cluster, plan Plan, emulates bool) []Producer {
 	}
 	with := Producer{"with_idempotence", "once", "the library's retries are stored once" + rarely + "; what your program sends again needs a rule"}
 	without := Producer{"without_idempotence", "retry_once", "a retry is stored once if it is unchanged and goes to the same partition, " +
-		"but not if your program or library sends it after its own timeout, while the first answer can still arrive (docs/caveats.md has the exceptions)"}
+		"but not if your program or library sends it after its own timeout, while the first answer can still arrive (docs/guarantees.md has the limits)"}
 	transactional := Producer{"transactions", "kafka", "what Kafka itself promises"}
 	acks0 := Producer{"acks_0", "kafka", "no protection: set acks=all in the client (kafka-go's default is 0)"}
 	if enforces {

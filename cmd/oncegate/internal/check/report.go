@@ -10,7 +10,7 @@ import (
 	"github.com/oncegate/oncegate/internal/printable"
 )
 
-// Report is what `oncegate check kafka --json` prints. docs/commands.md lists its fields.
+// Report is what `oncegate check kafka --json` prints. docs/reference/output.md lists its fields.
 type Report struct {
 	Ready    bool    `json:"ready"`
 	Problems []Fault `json:"problems"`

@@ -30,16 +30,16 @@ func jsonFields(t reflect.Type, path string) (all []string) {
 
 // The page lists every field, in the order in which it is printed.
 func TestFieldsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/commands.md")
+	page, err := os.ReadFile("../../../../docs/reference/output.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(page), "## For programs")
+	_, table, _ := strings.Cut(string(page), "## check kafka --json")
 	var documented []string
 	for _, m := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\|").FindAllStringSubmatch(table, -1) {
 		documented = append(documented, m[1])
 	}
 	if want := jsonFields(reflect.TypeFor[Report](), ""); !slices.Equal(documented, want) {
-		t.Errorf("docs/commands.md has the fields\n%q, want\n%q", documented, want)
+		t.Errorf("docs/reference/output.md has the fields\n%q, want\n%q", documented, want)
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/config/input"
 )
 
-// The annotations of a pod. docs/kubernetes.md explains them.
+// The annotations of a pod. The chart's README explains them.
 const (
 	prefix           = "oncegate.io/"
 	annotationInject = prefix + "inject" // also a label

@@ -7,15 +7,14 @@ import (
 	"testing"
 )
 
-// The pod in docs/payments.md gets a sidecar, and no warning.
+// The pod in examples/payments gets a sidecar, and no warning.
 func TestPodOfTheManual(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/payments.md")
+	objects, err := os.ReadFile("../../../../examples/payments/payments.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, manifest, _ := strings.Cut(string(page), "\nkind: Deployment\n")
-	manifest, _, _ = strings.Cut(manifest, "```")
+	_, manifest, _ := strings.Cut(string(objects), "\nkind: Deployment\n")
 	var deployment struct {
 		Spec struct{ Template json.RawMessage }
 	}

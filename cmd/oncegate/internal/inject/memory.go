@@ -37,7 +37,7 @@ func (s *template) memoryWarnings(w *podOptions, settings map[string]string, lim
 	if needed <= has.Limit {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s %s, but it may need %dMi if all its tables fill up: raise %smemory-limit, or lower the settings that docs/performance.md adds up",
+	return []string{fmt.Sprintf("%s %s, but it may need %dMi if all its tables fill up: raise %smemory-limit, or lower the settings that docs/operating.md adds up",
 		LowMemory, limit, config.ContainerLimit(needed), prefix)}
 }
 

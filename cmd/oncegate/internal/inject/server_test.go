@@ -310,14 +310,14 @@ func TestServer(t *testing.T) {
 	if !strings.Contains(text, "oncegate_injector_certificate_expiry_timestamp_seconds 1.") {
 		t.Errorf("the time when the certificate expires is missing: %s", text)
 	}
-	documented, err := os.ReadFile("../../../../docs/monitoring.md")
+	documented, err := os.ReadFile("../../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	metrics := regexp.MustCompile(`(?m)^# TYPE (oncegate_\w+) (\w+)$`).FindAllStringSubmatch(text, -1)
 	for _, m := range metrics {
 		if row := fmt.Sprintf("| `%s` | %s |", m[1], m[2]); !strings.Contains(string(documented), row) {
-			t.Errorf("docs/monitoring.md has no row %s", row)
+			t.Errorf("docs/reference/metrics.md has no row %s", row)
 		}
 	}
 	if len(metrics) != 2 {

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	docFile = "../../../../docs/monitoring.md"
+	docFile = "../../../../docs/reference/metrics.md"
 	begin   = "<!-- metrics:begin -->\n"
 	end     = "<!-- metrics:end -->"
 )
 
-var update = flag.Bool("update", false, "write the table of metrics into docs/monitoring.md")
+var update = flag.Bool("update", false, "write the table of metrics into docs/reference/metrics.md")
 
-// The table in docs/monitoring.md agrees with the code.
+// The table in docs/reference/metrics.md agrees with the code.
 func TestMetricsAreDocumented(t *testing.T) {
 	var rows strings.Builder
 	rows.WriteString("| metric | kind | labels | meaning |\n|---|---|---|---|\n")

@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// metric is one metric, and how it is read. The table in docs/monitoring.md is generated from
+// metric is one metric, and how it is read. The table in docs/reference/metrics.md is generated from
 // these.
 type metric struct {
 	name   string // without the prefix that all have

@@ -13,7 +13,7 @@ import (
 )
 
 // State is the response to GET /api/state, and the content of each event of GET /api/events.
-// docs/monitoring.md explains the fields. The totals are those of /metrics.
+// docs/reference/output.md explains the fields. The totals are those of /metrics.
 type State struct {
 	Version  string    `json:"version"`
 	Started  time.Time `json:"started"`
