@@ -11,12 +11,69 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/socket/faults"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // maxBytes limits the size of a picture.
 const maxBytes = 200 << 10
+
+// The README's pictures show both protections at work: acknowledgements get lost, and a rule skips repeats.
+func TestPicturesOfTheReadme(t *testing.T) {
+	if *images == "" {
+		t.Skip("only with -images")
+	}
+	b := newTab(t)
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(3, "payments", "orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(broker.Close)
+	plan := &faults.Plan{Seed: 7, Odds: map[faults.Kind]float64{faults.LoseAck: 0.03}}
+	network, err := faults.Listen("127.0.0.1:0", broker.ListenAddrs()[0], plan)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { network.Close() })
+	network.Advertise = true
+	address, page := beforeAddresses(t, []string{network.Addr()}, keyed.Rule{Topics: "payments", By: records.ByParts, Parts: "json:id"})
+	b.do(chromedp.Navigate(page))
+
+	producer := func(name, topic string) func(id int) {
+		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID(name), kgo.DefaultProduceTopic(topic), kgo.DisableIdempotentWrite())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(client.Close)
+		return func(id int) {
+			record := kgo.KeyStringRecord(fmt.Sprint(id), fmt.Sprintf(`{"id": %d}`, id))
+			if err := client.ProduceSync(t.Context(), record).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	pay, order := producer("checkout", "payments"), producer("shop", "orders")
+	end := time.Now().Add(100 * time.Second) // until the plots have something to show
+	for id := 0; time.Now().Before(end); id++ {
+		order(id)
+		pay(id)
+		if id%25 == 24 {
+			pay(id - 10)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+	b.until("all is well", `document.getElementById('health').innerText === 'Protected'`)
+	b.picture("light", "status.png")
+	b.picture("dark", "status-dark.png")
+}
 
 // picture saves a picture of the page.
 func (b *tab) picture(scheme, name string) {

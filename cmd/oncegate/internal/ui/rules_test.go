@@ -38,7 +38,13 @@ func withRules(t *testing.T, topics []string, rules ...keyed.Rule) (address, pag
 // before is withRules for a given broker.
 func before(t *testing.T, broker *kfake.Cluster, rules ...keyed.Rule) (address, page string) {
 	t.Helper()
-	up := upstream.Config{Brokers: broker.ListenAddrs(), DialTimeout: wait.Limit, RefreshInterval: time.Minute, Log: zap.NewNop()}
+	return beforeAddresses(t, broker.ListenAddrs(), rules...)
+}
+
+// beforeAddresses is withRules for the broker at these addresses.
+func beforeAddresses(t *testing.T, brokers []string, rules ...keyed.Rule) (address, page string) {
+	t.Helper()
+	up := upstream.Config{Brokers: brokers, DialTimeout: wait.Limit, RefreshInterval: time.Minute, Log: zap.NewNop()}
 	dialer := upstream.NewDialer(up)
 	cluster := upstream.NewCluster(up, dialer)
 	p, err := proxy.Start(proxy.Config{

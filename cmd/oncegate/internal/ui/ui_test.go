@@ -143,7 +143,7 @@ func front(t *testing.T, address, page string) *http.Server {
 
 func TestStatusPage(t *testing.T) {
 	b := newTab(t)
-	d, err := demo.Start(*images != "")
+	d, err := demo.Start(false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,11 +179,6 @@ func TestStatusPage(t *testing.T) {
 	b.until("each promise has its limit", `['Library’s retries stored once', 'Equal retries stored once'].every(p => rows().some(r => r.includes(p)))`+helpers)
 	b.until("the broker is there", `document.getElementById('brokers').innerText.includes('Broker 0')`)
 
-	if *images != "" {
-		time.Sleep(100 * time.Second) // until the plots have something to show
-		b.picture("light", "status.png")
-		b.picture("dark", "status-dark.png")
-	}
 	t.Run("a row opens to its partitions", func(t *testing.T) {
 		const opener = `.open:not([hidden])`
 		b.do(chromedp.Focus(chromedp.CSS(opener)), chromedp.KeyEvent("\r"))
