@@ -250,7 +250,7 @@ func TestReleaseNotes(t *testing.T) {
 // None is published, and anyone could register them.
 func TestNoUnpublishedAddress(t *testing.T) {
 	t.Parallel()
-	files, err := exec.Command("git", "ls-files", "--", ".", "../charts", "../Dockerfile", ":!tools", ":!*.go").Output()
+	files, err := exec.Command("git", "ls-files", "--", ".", "../charts", "../Dockerfile", "../cmd/oncegate/internal/telemetry/page", ":!tools", ":!*.go").Output()
 	if err != nil {
 		t.Skipf("this is no clone: %v", err)
 	}

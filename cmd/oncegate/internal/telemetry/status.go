@@ -55,11 +55,12 @@ type status struct {
 func (s *Server) ShowStatus(local bool) (stop func()) {
 	p := &status{Server: s, started: time.Now(), streams: make(chan struct{}, maxStreams), end: make(chan struct{})}
 	for path, h := range map[string]http.HandlerFunc{
-		"/{$}":        func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.html") },
-		"/status.css": func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.css") },
-		"/status.js":  func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.js") },
-		"/api/state":  p.serveState,
-		"/api/events": p.stream,
+		"/{$}":         func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.html") },
+		"/status.css":  func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.css") },
+		"/status.js":   func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/status.js") },
+		"/unseen.html": func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, page, "page/unseen.html") },
+		"/api/state":   p.serveState,
+		"/api/events":  p.stream,
 	} {
 		s.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
 			if why := cmp.Or(notLocal(r), fromOtherSite(r)); local && why != "" {

@@ -40,7 +40,7 @@ func TestAHealthyPageAndKafkaDown(t *testing.T) {
 	b.do(chromedp.Navigate(page))
 	b.until("the figures add up", `/Protected[^]*Duplicates stopped\s+2\s[^]*2 repeats skipped by a rule\s+New messages\s+6\s[^]*Messages\s+8\s+New id, stored\s+6\s+Known id, skipped\s+2/.test(document.body.innerText)`)
 	b.until("there is no advice", `!/What to do|notice|restore/.test(document.body.innerText)`)
-	b.until("the limits take one sentence", `(p => p.innerText.length < 120 && p.querySelector('a').href.endsWith('/docs/caveats.md'))(document.querySelector('.unseen'))`)
+	b.until("the limits take one sentence", `(p => p.innerText.length < 120 && p.querySelector('a').href === location.origin + '/unseen.html')(document.querySelector('.unseen'))`)
 	b.checkLooks("healthy")
 
 	broker.Close()
