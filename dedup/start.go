@@ -8,15 +8,19 @@ import (
 )
 
 // start is what the table knows of a producer that begins on a partition. The broker may know
-// nothing of the producer yet, and would accept any sequence.
+// nothing of the producer yet, and would accept any sequence. If it refused the first batch and stored the second, it would
+// never accept the first one's retry (KAFKA-15591). So the first batch goes alone, which costs up to one round trip for each
+// new partition.
 type start struct {
 	epoch       int16
 	first, last int32       // the sequences of the producer's first batch
 	inFlight    []forwarded // forwarded and unanswered: copies of the first batch, and of earlier first ones
 	waiting     []Link      // links whose next batch waits for the answer to the first one
 	code        int16       // error code of the last refusal; 0 if there was none
-	abandoned   bool        // after that error, the client won't send the first batch again
-	held        []heldBack  // batches held back since the first batch was last submitted
+	// abandoned is set if the client won't send the first batch again after that error. The next batch then goes to the
+	// broker: if it were held back, Java would retry it for ever.
+	abandoned bool
+	held      []heldBack // batches held back since the first batch was last submitted
 }
 
 // forwarded is a batch that was forwarded while nothing was known of its producer.

@@ -1,10 +1,12 @@
 // Package cold keeps the snapshots of idle producers in a limited number of bytes.
 //
 // It is a Ristretto cache, which may drop, refuse or evict any entry at any time. That is
-// harmless here: without a snapshot a retry is forwarded, and the broker answers it.
+// harmless here: without a snapshot a retry is forwarded, and the broker answers it. That is Ristretto's only job. Active
+// producers, receipts and ids are in exact tables.
 //
 // Ristretto takes some 230 bytes for each entry, five times as much as a snapshot. So
-// an entry is a page of many snapshots. The hash of a snapshot's key selects its page.
+// an entry is a page of many snapshots. The hash of a snapshot's key selects its page. To measure both layouts, run: go test
+// ./dedup/cold -run xxx -bench Entry
 package cold
 
 import (

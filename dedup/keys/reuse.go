@@ -88,8 +88,13 @@ func (t *Table) Borrow(batch []Record, client Slot, link uint64, now int64) (Ver
 
 // reuse does the work of Borrow for a batch that is not refused. noneStored says that none of its ids is
 // stored.
+//
+// The invariant: after the batch, the broker's next sequence number is not ahead of the client's. Otherwise the broker would
+// take a later new batch for a retry, and drop it. Also, at most one slot of the producer id is open, since the next slot
+// begins where that one ends. If either can't be kept, the result is LacksSlot.
 func (t *Table) reuse(batch []Record, client Slot, link uint64, now int64, noneStored bool) (Verdict, Lack) {
 	newCount := t.countNew(batch, noneStored)
+	// Nothing new is written, so no slot of the producer id is needed.
 	if newCount == 0 {
 		return t.submit(batch, client, noneStored), LacksNothing
 	}
@@ -108,18 +113,22 @@ func (t *Table) reuse(batch []Record, client Slot, link uint64, now int64, noneS
 	if producer.basis == confirmed && !producer.knownToBroker && !producer.hasWritten && !producer.hasPending { // the broker still accepts any sequence
 		producer.next = client.First
 	}
+	// These are the next sequence numbers after this batch, if all its new records are stored.
 	brokerNext := sequence.Add(producer.next, int32(newCount))
 	clientNext := sequence.Add(client.First, int32(len(batch)))
 	// A joined batch may begin with retries. Its other records then keep their sequence numbers, too.
 	retried := len(batch) - newCount
 	inStep := brokerNext == clientNext && t.countNew(batch[:retried], noneStored) == 0
 	switch {
+	// The size of the open slot, and so the place of the next one, is not known.
 	case producer.hasPending, producer.basis == ended:
 		return Verdict{}, LacksSlot
+	// A guess is enough only in step, where the broker checks it like any batch of the client.
 	case producer.basis == refuted, producer.basis == assumed && (!inStep || producer.foundSlotFull):
 		return Verdict{}, LacksState
 	case inStep:
-	case producer.basis == unverifiable, sequence.After(brokerNext, clientNext): // the broker would be ahead of the client
+	// Out of step, only the broker's word will do, and the broker must not get ahead of the client.
+	case producer.basis == unverifiable, sequence.After(brokerNext, clientNext):
 		return Verdict{}, LacksSlot
 	}
 	slot := client

@@ -13,6 +13,9 @@
 //     one retry.
 //   - Without an open copy, a record is new.
 //
+// A client that never read its success looks like another process with an equal message. Neither timestamps nor waiting
+// times can tell them apart. Hence only a client without a success can have a retry.
+//
 // So for any content, there are never more successes than copies in the log. A receipt ends once it has
 // answered a retry, or once another value of the same record key is acknowledged. If the old value comes again
 // after its client has sent a new one, it must be stored after the new one. The exception is a batch that also

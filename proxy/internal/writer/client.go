@@ -30,9 +30,9 @@ func (s *Set) await(isDone func() bool) error {
 	}
 }
 
-// A connection's parts that wait may take so many bytes. The rest of a backlog waits at the client, as it does
-// without Oncegate. A carrier has the higher limit, since requests that wait in several sockets have no order. So has
-// a connection with acks=0 once a partition has lacked a leader.
+// A connection's parts that wait may take so many bytes. Beyond that, no request is read. The rest of a backlog waits at the
+// client, as it does without Oncegate. The higher limit is for a Kafka that is far away. A carrier has it, too, since
+// requests that wait in several sockets have no order. So has a connection with acks=0 once a partition has lacked a leader.
 const (
 	maxWaitingNear = 256 << 10
 	maxWaitingFar  = 4 << 20
@@ -50,6 +50,7 @@ func (s *Set) AwaitRoom() error {
 	})
 }
 
+// hasRoom reports whether the parts that wait are below their limit.
 func (s *Set) hasRoom() bool {
 	return s.waitingBytes < maxWaitingNear || (s.isFar || s.readsAhead) && s.waitingBytes < maxWaitingFar
 }
@@ -202,6 +203,8 @@ func (s *Set) ClientGone() (busy []*Writer) {
 		s.allowRetries(w)
 		hasAcks0 = hasAcks0 || w.acks0Parts > 0
 		hasGivenUp = hasGivenUp || w.silence(now) >= int64(silentAfter) && !w.core.Parts()[0].Of.AcksRaised
+		// A client that has left a writer without a leader can't learn of a later success, and may send newer values
+		// elsewhere.
 		if w.troubleSince != 0 && w.acks0Parts == 0 && w.core.InFlight() == 0 {
 			s.fail(w, lost)
 		}

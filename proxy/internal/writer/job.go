@@ -38,8 +38,11 @@ type Job struct {
 }
 
 // round is the jobs that have begun together, at one broker. Their first writes wait for each other, and so share a request.
+// They also share one claim in the store, and one request about the topic. Otherwise each partition would take round trips
+// of its own.
 type round struct {
-	jobs      []*Job
+	jobs []*Job
+	// preparing counts the jobs that have not written, ended or called TakeTime yet. The writes go when it is 0.
 	preparing int
 }
 
@@ -151,6 +154,7 @@ func (j *Job) Write(batch []byte, slot core.Stamp) Result {
 	s, w, first := j.set, j.writer, j.Parts[0]
 	writeStamp(batch, slot)
 	p := &Part{Batch: batch, Origin: core.Claimed, Stamp: slot, Acks: -1, TimeoutMillis: first.TimeoutMillis, AcksRaised: first.AcksRaised, writer: w}
+	// The client has chosen its timeout for a write that does not wait for the replicas.
 	if first.Acks != -1 {
 		p.TimeoutMillis = max(p.TimeoutMillis, step.RaisedTimeout)
 	}
@@ -207,8 +211,11 @@ func (j *Job) Retarget(id [16]byte) {
 	j.To.TopicID, j.writer.TopicID = id, id
 }
 
-// Finish ends the job. Each part whose Outcome is set is done, but one that is Unstamped is written like a part without
-// a rule. The others go to the filter again. The first limit of those are then joined with no others, unless limit is 0.
+// Finish ends the job. Each part whose Outcome is set is done, but one that is Unstamped is written like a part without a
+// rule. The others go to the filter again. The first limit of those are then joined with no others, unless limit is 0.
+//
+// After a refusal, nothing of the batch is stored, and its ids are free. So the parts that the broker does not blame can go
+// to the filter again.
 func (j *Job) Finish(limit int) { j.end(limit, nil) }
 
 // Fail is Finish, but all parts of the partition that are not done get a retriable error.

@@ -30,7 +30,8 @@ type link struct {
 	isOpen bool
 	isOver bool // it takes no more requests
 
-	flights  []*flight        // without a response, oldest first
+	// flights has the requests without a response, oldest first. A broker answers in that order.
+	flights  []*flight
 	next     *flight          // the Produce request that is being built
 	inNext   map[address]bool // its partitions; see admits
 	jobs     []*Job           // those of its next round
@@ -61,7 +62,8 @@ func (u unsent) release() {
 	}
 }
 
-// connect returns a link to a broker. The link may still be connecting.
+// connect returns a link to a broker. The link may still be connecting. It prefers the client's own connection, which needs
+// no new login.
 func (s *Set) connect(node int32, addr string) *link {
 	if s.home != nil && s.home.node == node && !s.home.isOver {
 		return s.home
@@ -195,7 +197,8 @@ func (l *link) cut() {
 	}
 }
 
-// end records that the connection has ended. Its batches go again. The lock is held.
+// end records that the connection has ended. Its batches go again, with the same stamps, since any of them may be stored.
+// The lock is held.
 func (l *link) end() {
 	s, unanswered := l.set, l.flights
 	l.unsent.release()

@@ -12,8 +12,9 @@ import (
 
 // This file keeps a client's order when it moves to another connection.
 
-// Hold makes a writer wait for the client's older connection to another broker. All that has arrived there for the
-// partition goes first. Only the goroutine that reads the requests may call it.
+// Hold makes a writer wait for the client's older connection to another broker. All that has arrived there for the partition
+// goes first. The two writers have different producer ids, so no broker would keep their order. Only the goroutine that
+// reads the requests may call it.
 func (s *Set) Hold(w *Writer, older *Set) {
 	if s.client.SASLPassthrough.Load() { // the older connection can't follow the leader, so its batches will fail
 		return

@@ -62,6 +62,8 @@ type naming struct {
 
 // nextEpoch returns an epoch that the writer's partition has never seen.
 func (p *producer) nextEpoch(w *Writer) int16 {
+	// A partition that has used this producer id needs a higher epoch. One that has not can share an epoch with the others,
+	// since epochs count for each partition. That makes them last.
 	now := naming{w.handles, w.Version >= namesByID}
 	switch {
 	case w.producer == p:
@@ -75,7 +77,8 @@ func (p *producer) nextEpoch(w *Writer) int16 {
 	return p.shared
 }
 
-// forget makes up for a writer whose sequence numbers are not kept.
+// forget makes up for a writer whose sequence numbers are not kept. No real naming equals the one that it sets. So the next
+// partition that begins raises the shared epoch, and no stamp is given out twice.
 func (p *producer) forget() { p.naming = &naming{handles: math.MaxUint64} }
 
 // isWorn reports whether the epochs are about to run out. reserve is how many should be left.
@@ -108,8 +111,11 @@ func (p *producer) handOn(w *Writer) {
 	}
 }
 
-// isValid reports whether the producer id surely belongs to the client's cluster. After a failover or a wipe, the
-// same number is given out again.
+// isValid reports whether the producer id surely belongs to the client's cluster. After a failover or a wipe, the same
+// number is given out again. Two producers would then share stamps, and the broker would drop the batches of one.
+//
+// Neither can happen while Oncegate's connections stay open. So a producer id is not trusted once a broker has closed one. A
+// client's own login has no such connections. There, a topic that still exists is the proof.
 func (s *Set) isValid(p *producer) bool {
 	switch {
 	case p == nil || p.topics != s.client.Topics || p.isWorn(1000) || p.hasLostTopic():
@@ -196,6 +202,8 @@ func (s *Set) replaceProducer(p *producer) {
 // begin gives a writer a new epoch. It returns false if the writer has to wait for a producer id.
 func (s *Set) begin(w *Writer, need core.Need) bool {
 	p := s.producer
+	// The set drops its producer id if no epoch is left, if this writer needs another, or if it may be of another cluster.
+	// The last check is for a writer under a rule, whose first plain batch can come long after the lease.
 	if p != nil && (p.isWorn(1) || need == core.ProducerID && p == w.producer || w.hasRule && w.producer == nil && !s.isValid(p)) {
 		s.producer, p = nil, nil
 	}

@@ -145,6 +145,8 @@ func (s *Set) postBuilt(l *link) {
 	if slices.ContainsFunc(f.batches, func(out outgoing) bool { return out.again }) {
 		s.cfg.Stats.Resent.Add(1)
 	}
+	// The client's own frame is sent if it has exactly these batches. Their stamps are written in place, so nothing is
+	// copied.
 	if p := f.whole; p != nil && len(p.Batches) == len(f.batches) && l.accepts(p.Version) {
 		f.version, f.correlationID, f.chunk = p.Version, p.CorrelationID, p.Chunk
 		if f.chunk != nil {

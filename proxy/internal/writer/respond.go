@@ -47,6 +47,7 @@ func (s *Set) produced(l *link, f *flight, frame []byte) error {
 	if err := r.Peek(f.version, frame); err != nil {
 		return &step.ProtocolError{Fault: fmt.Sprintf("the broker's Produce v%d answer can't be read: %v", f.version, err)}
 	}
+	// A broker may answer the partitions in any order.
 	if len(f.batches) > 1 {
 		slices.SortFunc(f.batches, func(a, b outgoing) int { return cmp.Compare(a.writer.Index, b.writer.Index) })
 	}
@@ -135,9 +136,9 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 	s.markReady(w)
 }
 
-// awaitsReplicas reports whether a batch that has found too few replicas goes again. A leader that has stood still drops
-// its followers for a moment. An error would then make the client retry its whole backlog, in any order. So a backlog
-// that has waited long waits a tenth longer.
+// awaitsReplicas reports whether a batch that has found too few replicas goes again. A leader that has stood still drops its
+// followers for a moment. An error would then make the client retry its whole backlog, in any order. So a backlog that has
+// waited long waits a tenth longer. A client with acks=0 gets no error; the core lowers its acks instead.
 func (w *Writer) awaitsReplicas(now int64) bool {
 	parts := w.core.Parts()
 	if len(parts) > 0 && parts[0].Origin == core.Claimed { // it stands for the parts behind it

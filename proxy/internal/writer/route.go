@@ -54,11 +54,13 @@ func (w *Writer) isConnecting() bool {
 func (s *Set) linkFor(w *Writer) *link {
 	l := w.link
 	if l != nil && l.isOver {
+		// The batches in flight on the old link must get their responses first. A newer one could overtake them.
 		if w.core.InFlight() > 0 {
 			return nil
 		}
 		l = nil
 	}
+	// A broker is tried before metadata is asked for, since the client has chosen its broker as the leader.
 	switch {
 	case l != nil:
 	case w.seeks:
@@ -309,6 +311,7 @@ func (s *Set) learn(meta *kmsg.MetadataResponse, matches func(*Writer) bool) {
 			case code == wire.LeaderNotAvailable: // the topic is being created
 			case code != wire.None || p == nil:
 				s.failUnlessInFlight(w, code)
+			// This broker has not heard of the last election yet.
 			case meta.Version >= withLeaderEpochs && p.LeaderEpoch < w.leaderEpoch && w.attempts < maxStaleLookups:
 			default:
 				s.follow(w, p, meta)
@@ -359,6 +362,7 @@ func (s *Set) follow(w *Writer, p *kmsg.MetadataResponseTopicPartition, meta *km
 		w.leaderEpoch = p.LeaderEpoch
 	}
 	isReplaced := func(l *link) bool { return l != nil && l.node >= 0 && l.node != w.leader }
+	// A former leader that hangs would never answer. Closing its connection makes the batches go to the new one.
 	if isReplaced(w.sentOn) && w.silence(s.cfg.Clock.Now()) >= int64(silentAfter) {
 		w.sentOn.cut()
 		w.attempts = 1 // so that it does not go back there

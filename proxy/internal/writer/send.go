@@ -58,6 +58,8 @@ func (f *flight) release() {
 }
 
 // Send sends all that the writers may send now. Each request takes one batch of each. The lock is held.
+//
+// It goes in passes over the ready writers. So a partition with a backlog can't delay the others, and all share requests.
 func (s *Set) Send() {
 	if len(s.ready) == 0 {
 		return
@@ -127,6 +129,7 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 			s.fail(w, lost)
 			return false
 		}
+		// A part can't be decoded. Halving lets it go alone in the end, and the broker judges it.
 		if err != nil {
 			w.core.Halve(plan)
 			return true

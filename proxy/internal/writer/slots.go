@@ -11,7 +11,8 @@ import (
 //
 // Ids are claimed for a slot before its batch is written, and whoever meets them may fill that slot. So a slot never
 // gets other records, and its epoch is never raised. If nobody knows what a slot holds, or it stays empty, the partition
-// goes on with another producer id. The writers of a connection share these ids, too, but never with plain batches.
+// goes on with another producer id. The writers of a connection share these ids, too, but never with plain batches. Those
+// raise the epoch after an error, and the broker would then refuse a write into an older slot.
 
 // slotsOf names a partition in every cluster.
 type slotsOf struct {
@@ -21,7 +22,9 @@ type slotsOf struct {
 
 // nextSlot is a producer's next slot in a partition.
 type nextSlot struct {
-	first   int32
+	first int32
+	// isTaken is set from NewSlot until PassSlot. If the slot's size never becomes known, it stays set, and the partition
+	// gets no more slots of this producer id.
 	isTaken bool
 }
 

@@ -23,6 +23,10 @@
 // filled the slot. Package resolve finds out what the slot holds, from the log if need be. The filter then marks its ids as
 // stored, frees them, or leaves them pending for the client's retry.
 //
+// Each connection has its own writers, so that quotas and throttle times stay the client's. A writer does nothing that its
+// client would not: each batch keeps its own acks, requests stay small (request.go), and metadata is asked for under the
+// client's id (lookups.go). proxy/test/hosted has the services that need this.
+//
 // The connection's lock guards a Set and all that belongs to it.
 package writer
 
@@ -46,6 +50,7 @@ type Config struct {
 	*step.Common
 	ConnGeneration *atomic.Uint64 // changes when a broker closes one of Oncegate's own connections
 
+	// pool has the free producer ids for plain batches, and slotPool those for slots. They never mix; see slots.go.
 	pool, slotPool pool
 	lookups        lookups
 }
@@ -162,22 +167,34 @@ type Writer struct {
 	core core.Writer[*Part, wire.PartitionResponse]
 	route
 
-	producer      *producer   // nil before the first epoch
-	slotProducers []*producer // the newest first
-	job           *Job        // nil unless the filter has parts
-	handles       uint64      // topics.Table.Version when the topic's handle was looked up
+	// producer is the owner of the core's current epoch, or nil before the first. It may be older than Set.producer.
+	producer *producer
+	// slotProducers has the newest first, and at most keptSlotProducers.
+	slotProducers []*producer
+	// job is nil unless the filter has parts.
+	job *Job
+	// handles is topics.Table.Version when the topic's handle was looked up; see producer.shared.
+	handles uint64
 
-	added, answered uint64 // parts so far; a part counts as answered once Done has returned
-	acks0Parts      int    // how many parts in the core have a client that uses acks=0
-	lastRequest     int    // the number of the newest request with a part whose client waits for the response
-	lastOffset      int64  // of the last stored part, or −1
-	busyAt          int    // its index in Set.busy, or −1
-	isReady         bool   // it is in Set.ready
-	isGathered      bool   // it is in Set.gathered
-	isSearching     bool
-	hasRule         bool   // it has had a job
-	holds           []*Set // see Hold
-	lag             lag
+	// added and answered count the parts so far. A part counts as answered only once Done has returned. So whoever waits for
+	// a count also sees the receipts of those parts.
+	added, answered uint64
+	// acks0Parts counts the parts in the core whose client uses acks=0. No error can make that client send them again. So
+	// while there are any, the writer goes on even without its client.
+	acks0Parts int
+	// lastRequest is the number of the newest request with a part whose client waits for the response.
+	lastRequest int
+	// lastOffset is that of the last stored part, or −1. No later part can lie before it, so searches begin there.
+	lastOffset int64
+	busyAt     int  // its index in Set.busy, or −1
+	isReady    bool // it is in Set.ready
+	isGathered bool // it is in Set.gathered
+	// isSearching is set while a goroutine reads the log. There is at most one.
+	isSearching bool
+	hasRule     bool // it has had a job
+	// holds has the client's older connections that must finish first; see Hold. Nothing is sent until it is empty.
+	holds []*Set
+	lag   lag
 
 	failure *failure // nil once the client knows of it
 
@@ -200,12 +217,16 @@ type Set struct {
 	hasAcks0   atomic.Bool // a part with acks=0 was added
 	hasGivenUp atomic.Bool // see HasGivenUp
 
-	busy  []*Writer // those that have parts
-	ready []*Writer // those that may be able to send
-	home  *link     // the client's upstream connection; nil once it has broken
-	links []*link   // the set's own connections
+	// busy has exactly the writers whose core has parts, in no order.
+	busy []*Writer
+	// ready has the writers that may be able to send. Whatever can unblock a writer must call markReady, since Send looks at
+	// no others.
+	ready []*Writer
+	home  *link   // the client's upstream connection; nil once it has broken
+	links []*link // the set's own connections
 
-	producer     *producer // for new epochs; nil if a new one is needed
+	producer *producer // for new epochs; nil if a new one is needed
+	// leasing is set while a producer id is on its way. All writers share that one request.
 	leasing      bool
 	slotProducer *producer  // the newest for slots
 	slotLease    *slotLease // nil unless another one is on its way
@@ -214,6 +235,7 @@ type Set struct {
 	gathered    []*Writer // those that wait for its end
 	convoy      core.Convoy
 
+	// waitingBytes is the size of the parts that are in no batch and no job. It limits what is read from the client.
 	waitingBytes int
 	wanted       step.Mark // another connection's writer waits for the requests up to here
 	awaited      step.Mark // another connection's reader does
@@ -225,12 +247,17 @@ type Set struct {
 	posted       bool      // FlushSoon has to be called
 	mustGiveUp   bool      // GiveUp has to be called
 
-	done       []*Part // their owners are still to be told
-	spareDone  []*Part
+	// done has the parts whose owners are still to be told. That happens without the lock; see finish.
+	done []*Part
+	// spareDone is the memory for the next value of done.
+	spareDone []*Part
+	// delivering is set while a goroutine calls owners. There is only one, so that they learn of the parts in order.
 	delivering bool
 
-	timer    *time.Timer
-	timerAt  int64 // when it fires; 0 if it is not set
+	// timer serves all writers. It is set for the earliest time that one has asked for.
+	timer   *time.Timer
+	timerAt int64 // when it fires; 0 if it is not set
+	// locating is nil unless locate runs. A value in it ends that goroutine's pause.
 	locating chan struct{}
 
 	gone        bool // the client has closed its connection
@@ -239,7 +266,8 @@ type Set struct {
 	closed      bool
 	ctx         context.Context // ends at Close
 	cancel      context.CancelFunc
-	running     sync.WaitGroup
+	// running counts the goroutines for which Close waits. None starts once closed is set.
+	running sync.WaitGroup
 }
 
 // Init prepares s for a client. The caller must call Close.
@@ -384,6 +412,7 @@ func (s *Set) describe(p *Part) core.Part[*Part] {
 		Acks: p.Acks, Acks0: p.usesAcks0(),
 	}
 	switch {
+	// Attributes other than the codec hold for a whole batch, so they would spread to the other parts.
 	case h.Attributes&^codecBits != 0:
 		c.MaxParts = 1
 	case c.Compressed:

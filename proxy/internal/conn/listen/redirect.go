@@ -19,7 +19,8 @@ import (
 
 // A redirected client connects to the broker's real address, and the kernel hands the connection to the
 // bootstrap listener. The client can choose any address. So Oncegate connects only to addresses that it
-// has from its settings or from Kafka, and nobody else gets its credentials.
+// has from its settings or from Kafka, and nobody else gets its credentials. Any other connection is closed. If it were
+// passed on as it is, it would be unprotected, and nobody would know.
 
 var (
 	ErrNoBroker      = errors.New("no known broker has this address, and it is not in UPSTREAM_BROKERS")

@@ -13,6 +13,9 @@ import (
 // allows reports whether clients may send requests with this api key. If Oncegate logs in to the
 // brokers, every client acts with Oncegate's rights. Clients may then only produce, consume, ask for
 // metadata, and send what Config.AdminRequests names.
+//
+// Every process of a pod can use the port, and many clusters have no ACLs. So a new kind of request is refused until
+// somebody has checked it.
 func (c *Config) allows(key int16) bool {
 	return wire.ForClients(key) || !c.Dialer.Identifies() || c.Cluster.Guarded() || slices.Contains(c.AdminRequests, key)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// The writer goes on at whichever broker leads, and its client must not notice. So a session that has used the writer
+// The writer goes on at whichever broker leads. Its client must not notice, since a closed connection would make it retry.
+// So a session that has used the writer
 // stays open when its upstream connection ends, even if the broker is gone. It is then detached: any broker answers its
 // Metadata requests. Other requests open a new connection. If that fails, the session ends after the responses that it owes.
 

@@ -15,7 +15,8 @@ import (
 
 // A client may have several connections. Its retry often comes over another connection than the first attempt.
 
-// ErrOvertaken ends a connection whose client has sent its requests again over a newer one.
+// ErrOvertaken ends a connection whose client has sent its requests again over a newer one. Its unread requests are dropped:
+// their retries may be stored already, and nobody got a success for them.
 var ErrOvertaken = errors.New("the client has come back on another connection")
 
 // Register records that the connection belongs to the client with its current user and client id.

@@ -22,6 +22,7 @@ import (
 
 // Doubts holds the chains of all clients, and knows which connections may still leave one. The zero value holds none.
 type Doubts struct {
+	// MaxBytes limits the bytes of all chains. A chain that is dropped, for room or for age, keeps its receipts.
 	MaxBytes int64
 	MaxAge   time.Duration // an older chain is not sent unasked, since newer values may have been written
 

@@ -18,6 +18,9 @@ import (
 )
 
 // This file finishes the batches in doubt before a client's next ones; see doubts.go.
+//
+// An error does not prove that a batch is not stored. Once the client has got one, nothing is sent until it writes to that
+// partition again. mayFinish and isLost say when a chain is left to its retries instead.
 
 // finishedChains is what the retries need to know of the chains that a connection has finished. The connection's lock
 // guards it.
@@ -184,7 +187,13 @@ func (s *Step) awaitOpenCopies(at stamp.Place) error {
 
 // mustWaitForHolders reports whether another writer has to finish first. A new batch waits only for parts that it
 // would overtake for sure. A retry also waits for those in flight. A holder whose leader is overdue is made to give up.
+//
+// The invariant: when it returns false, no other connection of the client has a chain in this partition, or an unsent part
+// that p could overtake. If p is a retry, no other connection has a part in flight either, so all its first attempts have
+// their outcomes. There are two exceptions, in which the other connection's parts go after p anyway or keep their order with
+// it.
 func (s *Step) mustWaitForHolders(p *step.Request, at stamp.Place, isRetry func() bool) (mustWait bool) {
+	// The holders are copied, since BacklogIn takes a connection's lock, which comes before the lock of Doubts.
 	var holders []holder
 	s.cfg.Doubts.change(at, func(e *placeInDoubt) {
 		for _, h := range e.holders {
@@ -195,12 +204,16 @@ func (s *Step) mustWaitForHolders(p *step.Request, at stamp.Place, isRetry func(
 	for _, h := range holders {
 		b := h.set.BacklogIn(partition)
 		switch {
+		// The parts that made it a holder are done.
 		case b.Answered >= h.until:
 			s.cfg.Doubts.release(at, h.set, b.Answered)
+		// p is queued behind this connection's own parts. But their chain must be whole before it is taken.
 		case h.set == s.set:
 			mustWait = mustWait || h.hasChain
-		case !h.hasChain && b.Acks0 && s.movesTo(p, h.set): // p will be queued behind its parts
-		case !h.hasChain && b.IsHeld && s.isWanted(): // it may be waiting for p
+		// The first exception: p will be queued behind its parts.
+		case !h.hasChain && b.Acks0 && s.movesTo(p, h.set):
+		// The second: it may be waiting for p, and then both would wait for ever.
+		case !h.hasChain && b.IsHeld && s.isWanted():
 		case h.hasChain || b.Unsent || isRetry():
 			h.set.Hurry(partition)
 			mustWait = true

@@ -24,6 +24,18 @@ import (
 // may send become a chain in doubt. If ctx ends first, the remaining batches stay in the journal for the next process.
 //
 // A recovered producer id only finishes its batches. The journal may not know its last sequence number.
+//
+// A batch is left to its client's retry in these cases, since sending it could put an old value after a newer one:
+//
+//   - It is older than UPSTREAM_GIVE_UP.
+//   - Its client is on another machine, and so may have come back through another Oncegate. In a service mesh, every client
+//     looks local, so this check misses it.
+//   - Its client had disconnected, had got an error, or had written to a new leader.
+//   - Another batch of its client for that partition waits for a retry, which it would overtake.
+//
+// It is also left if its client logs in itself, since Oncegate has no login to send it with. And it is left before Kafka
+// 2.8, where no topic id shows that the topic is still the same. A batch that has ids, or had not been forwarded, is not
+// sent either.
 func Recover(ctx context.Context, cfg *Config, writers *writer.Config, known *topics.Table, recovered receipts.Recovered) {
 	if len(recovered) == 0 {
 		return

@@ -21,8 +21,11 @@ func (s *Step) search(r *retry, c *stamp.Copy) error {
 	return s.cfg.Receipts.Search(s.client.Ctx, c, s.client.Topics.Name(part.Topic, part.TopicID), find, s.client.Log())
 }
 
-// isLost reports whether a chain is one batch that a former leader has appended, and that the log of batch i lacks. It does
-// not look if the request has several partitions, since each would take its own round trips.
+// isLost reports whether a chain is one batch that a former leader has appended, and that the log of batch i lacks. The log
+// is read once here, since each part's retry would otherwise search for itself.
+//
+// It needs READ, and an offset at which to begin. It does not look if the request has several partitions, since each would
+// take its own round trips. Without a look, the chain is finished first.
 func (s *Step) isLost(c chain, i int) bool {
 	part, first := &s.view.Partitions[i], c.parts[0]
 	if !c.isOneBatchAtRest() || first.location.Near < 0 || len(s.view.Partitions) > 1 || s.ask.LacksRead(part) {
@@ -36,7 +39,11 @@ func (s *Step) isLost(c chain, i int) bool {
 	return err == nil && found.Batch == nil
 }
 
-// find looks for the batch in the slot of copy c.
+// find looks for the batch in the slot of copy c. It begins at the last offset that was acknowledged before the batch. If
+// there is no recent one, it begins at a time before the records' timestamps, with some slack, since clocks may differ.
+//
+// It uses the client's connection, so that the read comes after the client's earlier batches. If the leader has moved, the
+// client gets that error.
 func (s *Step) find(ctx context.Context, r *retry, c *stamp.Copy, search kafkalog.Search) (found kafkalog.Found, err error) {
 	log := s.ask.LogOf(&s.view.Partitions[r.index])
 	search.Likely = time.UnixMilli(c.Oldest())

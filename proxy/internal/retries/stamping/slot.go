@@ -14,7 +14,8 @@ import (
 )
 
 // A retry can come when the bytes of its first attempt are gone, or too old to be sent unasked. Then the writer puts the
-// retry's own records into the slot of that attempt.
+// retry's own records into the slot of that attempt, and the log shows what fills it. DescribeProducers would not do, since
+// it counts records that can vanish with their leader.
 
 // slotWrite is a write of some records into an old slot.
 type slotWrite struct {

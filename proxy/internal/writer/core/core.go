@@ -108,6 +108,7 @@ const (
 // batch is one or more parts under one stamp.
 type batch[R any] struct {
 	Batch
+	// remembered is the latest Part.Remembered of its parts, since a broker counts from the batch's newest timestamp.
 	remembered int64
 	acks0      bool
 
@@ -116,12 +117,17 @@ type batch[R any] struct {
 	stampRefusal int16 // if it is not 0, the batch has got this error with its stamp, and goes without
 
 	progress progress
+	// ticket and sentAt belong to the last attempt.
 	ticket   Ticket
 	sentAt   int64
 	response Response[R] // if it is stored or has failed
 
-	resent   bool
-	inDoubt  bool // an attempt may have stored it, or may still do so
+	// resent is set once it has had a second attempt. A success may then be for a copy that was stored earlier.
+	resent bool
+	// inDoubt is set if an attempt may have stored it, or may still do so. No later error clears it, since an error is only
+	// about its own attempt.
+	inDoubt bool
+	// searched is 0 until a search has missed it. rewind resets it, since the next attempt can store the batch.
 	searched Searched
 }
 
@@ -150,8 +156,11 @@ const (
 	Filter
 )
 
-// Writer is the state of one partition. R holds the fields of a response that no decision depends on. The zero
-// value needs an epoch.
+// Writer is the state of one partition. R holds the fields of a response that no decision depends on. The zero value needs
+// an epoch.
+//
+// Each part is in one queue from Add until its answer. The first stamped parts belong to the batches, in the same order, and
+// the others wait. So a batch needs no list of its parts, and answers leave in the client's order.
 type Writer[T, R any] struct {
 	// Retries says whether the writer sends a batch again after a leader change or a broken connection.
 	// Otherwise all parts fail.
@@ -165,25 +174,41 @@ type Writer[T, R any] struct {
 	Patience int64
 
 	Sequence
-	parts   queue[Part[T]] // oldest first; those of batches come before those that wait
-	stamped int            // how many parts belong to batches
-	batches []batch[R]     // oldest first; at most MaxInFlight, and the first is never stored
+	// parts has the oldest part first. Those of batches come before those that wait.
+	parts queue[Part[T]]
+	// stamped is the sum of Parts over batches.
+	stamped int
+	// batches has the oldest first, and at most MaxInFlight. The first is never stored: settle would have answered it.
+	batches []batch[R]
 
-	held         int // how many parts the filter has; only its batch comes before them
-	heldAt       int64
+	// held is how many parts the filter has. Only its batch comes before them.
+	held int
+	// heldAt is the time of the last Hold.
+	heldAt int64
+	// Until lingersUntil, a batch that is not full may wait for the client's next parts; see noteSuccess and linger.
 	lingersUntil int64
 
 	// told is an error that the client has got for some parts. The others get it when their outcomes are known.
 	told *Response[R]
 
-	isCrowded     bool // the client has had more parts unanswered than can be in flight
-	lacksReplicas bool // see LacksReplicas
-	searching     bool
-	failing       bool // the client has got a retriable error, and no success since
-	refusedIDs    int  // producer ids that the brokers have refused since the last success
-	needsID       bool
-	tickets       Ticket
-	lastSentAt    int64
+	// isCrowded is set for good once the client has had more parts unanswered than can be in flight. Only then are batches
+	// paced.
+	isCrowded bool
+	// lacksReplicas is the result of LacksReplicas.
+	lacksReplicas bool
+	// While searching is set, the oldest batch is in doubt, and only Found, NotFound or Fail can decide on it.
+	searching bool
+	// failing is set from a retriable error for the client until the next success. The client retries meanwhile, so the
+	// writer does not.
+	failing bool
+	// refusedIDs counts the producer ids that the brokers have refused since the last success.
+	refusedIDs int
+	// needsID is set if the brokers have refused the producer id itself, so that a new epoch would not help.
+	needsID bool
+	// tickets is the last ticket. None is given out twice, so a late response can't be taken for that to a newer attempt.
+	tickets Ticket
+	// lastSentAt is the time from which Plan counts the gap to the next batch.
+	lastSentAt int64
 
 	answers []Answer[T, R]
 }

@@ -2,8 +2,9 @@ package core
 
 import "slices"
 
-// Under a rule, a filter says which records are written, and into which slots. It decides on parts only when they
-// leave the queue, and nothing else is in flight then. So the window is one.
+// Under a rule, a filter says which records are written, and into which slots. It decides on parts only when they leave the
+// queue, and nothing else is in flight then. So the window is one. It can't be larger: whoever meets a pending id may fill
+// its slot, with any number of records. So the next slot's sequence number is not known until this one is settled.
 //
 //	Hold ─► Put, for each slot ─► Release
 //
@@ -52,6 +53,7 @@ func (w *Writer[T, R]) Release(outcomeOf func(*Part[T]) Outcome, limit int, now 
 		held[kept] = *p
 		kept++
 	}
+	// The parts that stay move to the end of the held ones. The queue can then drop the others from its front.
 	copy(held[len(held)-kept:], held[:kept])
 	w.parts.drop(len(held) - kept)
 	w.held = 0

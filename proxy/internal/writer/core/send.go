@@ -7,7 +7,8 @@ import (
 
 const millisecond = 1_000_000
 
-// Limits of a joined batch, in bytes.
+// Limits of a joined batch, in bytes. Five batches go in a round trip, so a far leader needs larger ones for the same
+// throughput.
 const (
 	maxBytesNear = 256 << 10
 	maxBytesFar  = 960 << 10 // Kafka's default limit is 1 MiB
@@ -52,6 +53,9 @@ type Plan[T any] struct {
 }
 
 // Plan returns what may be sent now. It changes nothing. The caller must have a connection to the leader.
+//
+// Batches that have to go again come before new ones. While a batch has failed, nothing goes: settle first needs the
+// responses to all others.
 func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 	next, at, flying := len(w.batches), w.stamped, 0
 	for i, first := 0, 0; i < len(w.batches); i++ {
@@ -77,12 +81,15 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 		}
 		return plan
 	}
+	// A new batch needs room among the last five, since a broker would not recognise the retry of an older one.
 	if len(parts) == 0 || len(w.batches) == MaxInFlight || parts[0].Origin == Filtered || parts[0].Origin == Fresh && !w.usable {
 		return Plan[T]{}
 	}
+	// Batches in flight have one origin, since their errors are handled differently; see decide.
 	if len(w.batches) > 0 && (parts[0].Origin != w.batches[0].Origin || !w.mayFollow(w.stampOf(&parts[0]), now)) {
 		return Plan[T]{}
 	}
+	// Stamped parts are joined exactly as before. A broker recognises a copy only by its first and last sequence number.
 	if parts[0].Origin != Fresh {
 		return Plan[T]{Parts: parts[:joinedBefore(parts)], Acks: parts[0].Acks, batch: next}
 	}
@@ -108,8 +115,11 @@ func (w *Writer[T, R]) stampOf(p *Part[T]) Stamp {
 	return p.Stamp
 }
 
-// mayFollow reports whether a batch may be sent while others are in flight. The leader must surely have the
-// producer's state. Otherwise it could store this batch after refusing an earlier one.
+// mayFollow reports whether a batch may be sent while others are in flight. The leader must surely have the producer's
+// state. Otherwise it could store this batch after refusing an earlier one.
+//
+// Only a success under the same epoch shows that it has. So a first batch goes alone. So does a batch behind one with old
+// timestamps: a broker expires a producer by the timestamps of its last batch.
 func (w *Writer[T, R]) mayFollow(s Stamp, now int64) bool {
 	if w.Serial || !s.sameEpoch(w.trusted) || now >= w.trustedUntil || w.IsOverdue(now) {
 		return false
@@ -138,6 +148,8 @@ func (w *Writer[T, R]) IsOverdue(now int64) bool {
 }
 
 // joinable returns how many waiting parts go into the next batch. isFull is set if waiting would hardly make it larger.
+//
+// The first part always goes, whatever its size. Only the broker may refuse it.
 func (w *Writer[T, R]) joinable(parts []Part[T]) (n int, isFull bool) {
 	limit, maxParts, bytes := maxBytesNear, len(parts), 0
 	if w.roundTrip >= FarRoundTrip {
@@ -210,6 +222,7 @@ func (w *Writer[T, R]) Send(plan Plan[T], now int64) Ticket {
 func (w *Writer[T, R]) newBatch(parts []Part[T]) (b batch[R]) {
 	b.Stamp, b.Origin, b.Parts = w.stampOf(&parts[0]), parts[0].Origin, len(parts)
 	b.acks0 = parts[0].Acks0
+	// An earlier writer has sent an inherited batch. So even its first error here does not show that it is not stored.
 	b.inDoubt = b.Origin == Inherited
 	b.resent = b.inDoubt
 	for i := range parts {

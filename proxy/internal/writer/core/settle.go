@@ -63,6 +63,7 @@ func (w *Writer[T, R]) Respond(t Ticket, r Response[R], now int64) (seekLeader b
 	}
 	b := &w.batches[at]
 	b.response = r
+	// A request whose connection has ended may still lie in a socket, and reach the broker at any later time.
 	w.mayRecur = w.mayRecur || r.Lost && b.Origin == Fresh
 	if !b.isLowered {
 		w.lacksReplicas = produceerr.LacksReplicas(r.Code)
@@ -75,6 +76,7 @@ func (w *Writer[T, R]) Respond(t Ticket, r Response[R], now int64) (seekLeader b
 		b.inDoubt = b.inDoubt || !(w.TrustsOffsets && b.isTurnedAway())
 		fallthrough
 	default:
+		// One failure usually hits all batches in flight. Only the first of them starts the search for the leader.
 		seekLeader = w.willRetry(&r) && !slices.ContainsFunc(w.batches, func(other batch[R]) bool {
 			return other.progress == failed && w.willRetry(&other.response)
 		})
@@ -102,10 +104,13 @@ func (b *batch[R]) isTurnedAway() bool {
 	return b.Origin == Fresh && !b.response.Lost && r.IsTurnedAway()
 }
 
+// willRetry reports whether the writer hides an error from its client, and sends the batch again. It does not once the
+// client has got a retriable error: the client's own retries are then on their way.
 func (w *Writer[T, R]) willRetry(r *Response[R]) bool {
 	return w.Retries && !w.failing && (r.Lost || r.MayPass || produceerr.PassesByItself(r.Code))
 }
 
+// noteSuccess records what a success shows: that the leader has the producer's state, and how long a round trip takes.
 func (w *Writer[T, R]) noteSuccess(b *batch[R], now int64) {
 	if !b.isBare() {
 		w.trusted, w.trustedUntil = b.Stamp, b.remembered
@@ -122,7 +127,8 @@ func (w *Writer[T, R]) noteSuccess(b *batch[R], now int64) {
 	}
 }
 
-// settle answers the oldest batches, as far as their outcomes are known.
+// settle answers the oldest batches, as far as their outcomes are known. A later batch waits even if it is stored, since an
+// error for an older one may make it go again.
 func (w *Writer[T, R]) settle() {
 	for len(w.batches) > 0 {
 		switch b := &w.batches[0]; {
@@ -133,7 +139,8 @@ func (w *Writer[T, R]) settle() {
 		case w.told != nil:
 			w.failOldest(*w.told)
 		case b.progress == stored && b.isLowered && b.Origin == Claimed:
-			w.answerOldest(InDoubt) // only the leader has it, so its ids must not count as stored
+			// Only the leader has it, so its ids must not count as stored.
+			w.answerOldest(InDoubt)
 		case b.progress == stored:
 			w.failing, w.refusedIDs = false, 0
 			w.answerOldest(Stored)
@@ -150,6 +157,9 @@ func (w *Writer[T, R]) settle() {
 }
 
 // decide handles the oldest batch, which has failed. Nothing is in flight.
+//
+// The order of the cases matters. A batch in doubt is searched for before any case that gives its parts a new stamp or a
+// final error. Otherwise a stored part could be written twice, or be reported as not stored.
 func (w *Writer[T, R]) decide(b *batch[R]) {
 	m := b.meaning()
 	switch {
@@ -157,19 +167,23 @@ func (w *Writer[T, R]) decide(b *batch[R]) {
 		w.lower()
 	case w.willRetry(&b.response):
 		w.rewind()
+	// Another batch may have filled its slot. Only the filter can judge the error.
 	case b.Origin == Claimed:
 		w.learnLimit(b)
 		w.answerOldest(b.outcome())
 	case w.sparesAcks0(b):
 		w.refuse(b)
+	// The error is retriable. If only this batch got it, the later ones would overtake its retry.
 	case !m.BelongsToBatch() && !m.AboutSequences():
 		w.Fail(b.response)
+	// The slot may hold other records. The part's owner reads it.
 	case b.Origin == Refill:
 		w.answerOldest(InDoubt)
 	case b.Origin == Fresh && m.BelongsToBatch() && m.Outcome == produceerr.Unknown:
 		w.refuse(b) // it may be stored, so no part of it is sent again
 	case b.inDoubt && b.searched == 0 && !b.isBare(): // the error is about this attempt, not about the earlier ones
 		w.searching = true
+	// It may not get another stamp, since its receipt names this one.
 	case b.Origin == Inherited:
 		w.answerOldest(b.outcome())
 	case m.AboutSequences():
@@ -183,7 +197,8 @@ func (w *Writer[T, R]) decide(b *batch[R]) {
 	}
 }
 
-// outcome returns what is known of a batch whose client gets an error.
+// outcome returns what is known of a batch whose client gets an error. Even a stored batch is in doubt then: its client gets
+// no success, and so will send it again.
 func (b *batch[R]) outcome() Outcome {
 	if b.progress == stored || b.progress == inFlight || b.inDoubt && b.searched != Absent {
 		return InDoubt
@@ -245,6 +260,7 @@ func (w *Writer[T, R]) Fail(r Response[R]) {
 // failOldest gives the parts of the oldest batch a retriable error, and removes it.
 func (w *Writer[T, R]) failOldest(r Response[R]) {
 	b := &w.batches[0]
+	// Nobody knows which sequence number the broker expects after a fresh batch that has failed.
 	w.usable, w.trustedUntil = w.usable && b.Origin != Fresh, 0
 	w.mayRecur = w.mayRecur || b.outcome() == InDoubt && b.Origin == Fresh
 	w.failParts(w.parts.all()[:b.Parts], b.outcome(), r)
@@ -256,6 +272,7 @@ func (w *Writer[T, R]) failOldest(r Response[R]) {
 func (w *Writer[T, R]) failParts(parts []Part[T], o Outcome, r Response[R]) {
 	for _, p := range parts {
 		outcome := o
+		// An earlier writer has sent it, even if this one has not.
 		if p.Origin == Inherited {
 			outcome = InDoubt
 		}

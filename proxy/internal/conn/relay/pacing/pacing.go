@@ -5,7 +5,8 @@
 // alone that keeps the order, since the errors come as steadily as the requests were sent. But under a rule, a
 // partition has one batch in flight, so the responses come in bursts, a round trip apart. Between two bursts, newer messages would overtake older ones.
 //
-// So the errors of a burst are written one by one. That changes no response, only the time at which it is written.
+// So the errors of a burst are written one by one. That changes no response, only the time at which it is written. Other
+// responses wait behind them. Without this, TestStreamOrderAfterALeaderHint finds a worse order than with Kafka alone.
 package pacing
 
 import (
