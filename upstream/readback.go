@@ -35,6 +35,8 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 // watermark. If the offset is negative, it starts at the time since. It stops at the log end offset
 // that the leader had when ReadBack began. It returns the offset after the last batch, even with an
 // error, so that the caller can continue from there.
+//
+// The high watermark would not do as the end. After a leader has moved, it can lie before acknowledged records.
 func (c *Cluster) ReadBack(ctx context.Context, topic string, index int32, from int64, since time.Time, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
 	next = from
 	err = c.logOf(topic, index).Run(ctx, func(log *kafkalog.Reader) (err error) {

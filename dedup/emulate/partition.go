@@ -30,6 +30,8 @@ func (b Batch) isAfter(other Batch) bool {
 
 // Mark returns a 46-bit hash of the batch's producer id, epoch and first sequence. A stored batch has it
 // in its fields for epoch and base sequence. Any process that knows the batch can compute it.
+//
+// A batch is found by its mark, since equal content proves nothing: it may be a second, equal message.
 func (b Batch) Mark() (epoch int16, baseSequence int32) {
 	// SplitMix64
 	sum := uint64(b.ProducerID)*0x9e3779b97f4a7c15 + uint64(uint16(b.Epoch))<<32 + uint64(uint32(b.First))

@@ -14,7 +14,9 @@
 // fills it, and the old batch can't be stored any more. Then the log shows which records the slot holds.
 // Their ids are stored, and the other ids are free again.
 //
-// So no batch waits for another one, and no decision depends on time.
+// A lock or a time limit would not do, since a dead process's batch can still arrive. For the same reason, an error frees no
+// id unless every copy was refused. With slots, no batch waits for another one, and no decision depends on time. So nobody
+// waits for an Oncegate that hangs.
 //
 // A rule may ask to refuse a record whose id is known with other content (conflicts.go). Stored ids
 // are kept in a Memory, in which each rule has a separate window.

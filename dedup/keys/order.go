@@ -34,6 +34,9 @@ type producerSequence struct {
 func NewOrder() *Order { return &Order{next: make(map[Producer]producerSequence)} }
 
 // Standing is the result of checking a batch's sequence number.
+//
+// A Stale batch gets an error. Its records without an id would otherwise be taken for retries, and get a false success. That
+// shows only while five later batches of its producer are remembered.
 type Standing uint8
 
 const (

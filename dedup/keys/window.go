@@ -98,7 +98,7 @@ type Stored struct {
 	At int64
 }
 
-// Sort sorts ids by their time.
+// Sort sorts ids by their time. A window forgets its first ids first, so these must be the oldest.
 func Sort(all []Stored) {
 	slices.SortStableFunc(all, func(a, b Stored) int { return int(max(-1, min(1, a.At-b.At))) })
 }

@@ -191,7 +191,8 @@ func (p *place) match(batch []Record) (claims []Claim, first *Copy, written map[
 	return claims, first, written
 }
 
-// maxCompared limits how many equal records are compared with one record.
+// maxCompared limits how many equal records are compared with one record. Equal records are paired with receipts by their
+// timestamps. If a client retries them in another order, that is exact only on one connection, and up to this limit.
 const maxCompared = 100
 
 // findWhole returns the copy that the whole batch is a retry of, or nil. Equal records of other copies then

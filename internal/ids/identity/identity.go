@@ -2,7 +2,11 @@
 // json:order.id+header:source, and reads that id from one record.
 //
 // Two different ids must never give the same bytes: the second record would be left out. Where a
-// format leaves room for doubt, two values count as different, or the record has no id.
+// format leaves room for doubt, two values count as different, or the record has no id. The bytes of an id must never
+// change, since their digests are stored.
+//
+// The JSON scanner and the walk through Avro values are our own, for speed and for their limits. They are tested against
+// full decoders.
 package identity
 
 import (

@@ -18,6 +18,9 @@ const quotes = "\"'`“”‘’"
 // A header's name is taken literally. It may contain a +, unless a part other than timestamp
 // follows the +. In a path, a backslash makes the next character part of a name, and \x20 stands
 // for the byte 0x20.
+//
+// So in header:device+timestamp, the header's name is device+timestamp. That keeps the meaning of the rules of earlier
+// releases.
 func Parse(text string) (*Identity, error) {
 	id, err := parse(text)
 	if err == nil {

@@ -77,33 +77,47 @@ func Merge(shared, own Mark) Mark {
 func (r *Record) IsRetriedTombstone() bool { return r.Deletes && r.State != New }
 
 // followsOld reports whether record i is a repeat, and an old record is stored after it.
+//
+// The invariant: a repeat is skipped only if that leaves its record key with the value that was sent last. So its earlier
+// copy must lie after all old records of that key, or a new value must follow these. An open mark does not say where its old
+// record lies, so it counts as after every copy. The answer errs towards true, which costs only a duplicate.
+//
+// The last old record is an earlier one of this batch, if there is one. Otherwise the mark stands for it.
 func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool) {
 	r, at := &f.batch.Records[i], f.stampOf(i)
+	// old means something only if isInBatch is set.
 	index, isInBatch := f.old[r.RecordKey]
 	old := &f.batch.Records[index]
 	if r.Deletes { // its retry is skipped, unless an earlier record of the batch lands after it
 		return AfterTombstone, r.State == Stored && isInBatch && (!old.Deletes || old.State != Stored || r.From < old.From)
 	}
+	// A new record is written anyway. And the place of a repeat does not matter if the batch deletes its record key later.
 	if !inBatch.isKnown(i) || inBatch.isDeletedLater(i) {
 		return 0, false
 	}
 	m := &r.Mark
+	// An idempotent producer's retry is no repeat. If it was first sent before the old record, it belongs before that. If it
+	// was sent after it, and is pending in the same slot, it lands after it.
 	isRetry := at.isBefore(m.By) || m.By.isBefore(at) && r.Slot != 0 && r.Slot == m.slot
 	_, isEnding := f.ending[r.RecordKey]
 	switch {
+	// The record key has no old record.
 	case !isInBatch && m.Open == 0 && m.End == 0:
 		return 0, false
 	case r.State != Pending && (isEnding || !isInBatch && !m.IsLive()): // a pending id can still land after the new value
 		return 0, false
+	// The last old record has no id. A copy that may lie before it is stored again.
 	case !isInBatch && m.Last == ID{}:
 		return AfterTombstone, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End)
 	case !isInBatch: // a pending id would go into its old slot, even if a copy without an id is the last old record
 		return AfterOldValue, r.State != New && !isRetry && (m.Open != 0 || r.From < m.End && (r.ID != m.Last || r.State == Pending))
+	// That tombstone keeps the place of its first attempt. So the repeat is skipped if its copy surely lies after that.
 	case old.IsRetriedTombstone():
 		isAfter := r.Slot != 0 && r.Slot == old.Slot || old.State == Stored && old.From != NoOffset && r.From > old.From
 		mayHaveCopy := old.Rewrites != nil && old.Rewrites.Open != 0 // an attempt that has failed may have stored it again
 		return AfterTombstone, r.State != New && !isRetry && (!isAfter || mayHaveCopy)
 	}
+	// The batch is about to write the old record, which then lies after every copy. Only its own repeat may be skipped.
 	cause := AfterOldValue
 	if old.Deletes {
 		cause = AfterTombstone

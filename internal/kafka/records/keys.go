@@ -169,6 +169,9 @@ func (r *record) keyAndValue(by By) (what []byte, ok bool) {
 
 // digester makes digests for one topic. It uses SHA-256, so that nobody can craft a record with the digest
 // of somebody else's. The later of the two would be skipped.
+//
+// A digest covers the topic id, so that several clusters can share a store. Digests are stored, so the bytes that go into
+// one must never change.
 type digester struct {
 	scope [sha256.Size]byte
 	hash  openHash

@@ -10,7 +10,8 @@ import (
 )
 
 // A decompressed batch lies in no budget of its request. So it takes a place in a room first. Its size
-// is known only afterwards, so it tries the rooms in turn. An ordinary batch never waits for a huge one.
+// is known only afterwards, so it tries the rooms in turn. An ordinary batch never waits for a huge one. A batch gives its
+// place back while it waits for a schema.
 
 // room has a few places for decompressed batches.
 type room struct {

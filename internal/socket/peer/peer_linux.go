@@ -62,6 +62,9 @@ func payload(conn net.Conn, waiting int) int64 {
 // The other machine acknowledges the data that it has received, even if the application
 // doesn't read it. If the exact number is unknown, as with TLS or after a reset, the
 // result is never less than what has arrived.
+//
+// Nobody outside the client can know more than that. With TLS, the estimate is coarse: the first of several responses on
+// their way count as received.
 func Last(conn net.Conn, written int64) int64 {
 	if s, ok := conn.(simulated); ok {
 		return written - int64(s.Unacknowledged())

@@ -2,7 +2,8 @@
 // not have reached their clients, and the ids of records (see Keys).
 //
 // Batches without a producer id are read from the socket into a memory-mapped file. So they outlive the
-// process without an extra write. Each has a Note, which names its client, its producer id and its sequence.
+// process without a copy or a digest for each batch. The memory budget counts them once, also if STATE_DIR is in memory.
+// Each has a Note, which names its client, its producer id and its sequence.
 // The next process uses the same file. The kernel writes the file to the disk whenever it chooses, so the
 // file is valid only until the machine stops.
 package journal

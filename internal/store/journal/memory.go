@@ -109,7 +109,8 @@ func (m *memory) cut(from int) error {
 var zeros [64 << 10]byte
 
 // fill reserves disk space for a part of the file by writing zeros. Unlike fallocate, that works on every
-// system. On a copy-on-write file system, it reserves nothing.
+// system. On a copy-on-write file system, such as Btrfs, ZFS or APFS, it reserves nothing. A full disk can still kill the
+// process there.
 func fill(f *os.File, from, to int) error {
 	for from < to {
 		n, err := f.WriteAt(zeros[:min(to-from, len(zeros))], int64(from))

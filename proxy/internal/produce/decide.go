@@ -184,9 +184,11 @@ func (s *Pipeline) leaseAhead() {
 }
 
 // raiseAcks changes acks=1 to acks=all for batches that may be sent again, and acks=0 for those of the writer.
-// Brokers accept a producer id with acks=1;
-// only clients insist on all. But they can then lose acknowledged records when the leader dies.
-// Records with ids would be lost for good, since their ids count as stored.
+// Brokers accept a producer id with acks=1; only clients insist on all. But they can then lose acknowledged records when
+// the leader dies. Records with ids would be lost for good, since their ids count as stored.
+//
+// Other requests keep their acks, such as those without a producer id under STAMP=off. The wait for the replicas can
+// time out, and their retries would then be duplicates.
 func (s *Pipeline) raiseAcks(p *step.Request) {
 	if s.view.Acks != 1 && !p.Acks0 {
 		return

@@ -9,7 +9,8 @@ import (
 
 // A local success, which Oncegate gives without the broker, also has a log start offset and a log append time.
 // Both come from the brokers' earlier responses. If those lack a value, Oncegate asks the broker. If that
-// fails, the field says "unknown", but the success itself is certain.
+// fails, the field says "unknown", but the success itself is certain. So a client can't tell it from a broker's. But the
+// append time is −1 without READ, or if the repeated records lie apart.
 
 // localSuccess is a batch of a request that is answered as stored, and does not go upstream.
 type localSuccess struct {

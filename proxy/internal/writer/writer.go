@@ -384,6 +384,7 @@ func (s *Set) allowRetries(w *Writer) {
 	w.core.Retries = !isOwnLogin && w.Name != "" && (!s.gone || w.acks0Parts > 0)
 	// A client with its own login gets each of a former leader's errors. If all those batches were in doubt, it would
 	// wait longer than with Kafka alone, and without READ get more duplicates.
+	// Kafka's error has an offset if it has appended the batch. Redpanda's never has one, so there all are in doubt.
 	w.core.TrustsOffsets = isOwnLogin && !strings.HasPrefix(s.client.Topics.ClusterID(), redpandaPrefix)
 }
 

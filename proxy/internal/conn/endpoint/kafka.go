@@ -35,7 +35,8 @@ func NewKafka(dialer *upstream.Dialer, cluster *upstream.Cluster, bootstrap []st
 func (k *Kafka) Topics() *topics.Table { return k.topics.Load() }
 
 // NoteCluster is called with the id of the cluster that the upstream addresses lead to.
-// Producer ids, topics and windows belong to one cluster.
+// Producer ids, topics and windows belong to one cluster. After a failover or a wipe, the same producer ids are given out
+// again, so nothing that was known of the former cluster may be used.
 func (k *Kafka) NoteCluster(id string) {
 	before := k.topics.Load()
 	if before.BelongTo(id) {

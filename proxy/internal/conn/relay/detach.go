@@ -15,9 +15,9 @@ import (
 )
 
 // The writer goes on at whichever broker leads. Its client must not notice, since a closed connection would make it retry.
-// So a session that has used the writer
-// stays open when its upstream connection ends, even if the broker is gone. It is then detached: any broker answers its
-// Metadata requests. Other requests open a new connection. If that fails, the session ends after the responses that it owes.
+// So a session that has used the writer stays open when its upstream connection ends, even if the broker is gone. It is
+// then detached: any broker answers its Metadata requests. Other requests open a new connection. If that fails, the
+// session ends after the responses that it owes.
 
 // handOver is called when the upstream connection has ended. It gives the writer its requests back. It reports whether the
 // session is detached now. Otherwise other requests are unanswered, and have to be sent again. mu is held.

@@ -57,7 +57,8 @@ const (
 	UnknownTimestamp = -1
 )
 
-// Failure returns a response with a code, and nothing else.
+// Failure returns a response with a code, and nothing else. So Oncegate's own retriable errors have no message and no leader
+// hint.
 func Failure(code int16) wire.PartitionResponse {
 	return wire.PartitionResponse{ErrorCode: code, BaseOffset: UnknownOffset, LogAppendTime: UnknownTimestamp, LogStartOffset: UnknownOffset}
 }

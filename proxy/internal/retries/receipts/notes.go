@@ -36,7 +36,8 @@ func (r *Table) Sending(b *Batch, at journal.Position, topic Topic, now int64, m
 }
 
 // BeforeDelivery records in the journal that the client may now have the success for a batch. It must be
-// called before the success is written.
+// called before the success is written. The other way round, a kill could make a new, equal message count as a retry. Each
+// part of a joined batch has a note of its own, and is marked by itself.
 func (r *Table) BeforeDelivery(b *Batch) {
 	b.forget()
 	r.spendInJournal(b.Claims)

@@ -126,7 +126,8 @@ func (r *Table) Search(ctx context.Context, c *stamp.Copy, topic string, find Se
 	return nil
 }
 
-// MaxSearches is how often the log is searched for a copy before Oncegate gives up.
+// MaxSearches is how often the log is searched for a copy before Oncegate gives up. A search does not count if it meets no
+// leader, or a follower that lags, since that passes by itself.
 const MaxSearches = 50
 
 // countFailedSearch counts a failed search, and reports whether Oncegate should give up.

@@ -84,6 +84,8 @@ func (s *Step) askTail(i int, tail *stamp.Tail) error {
 
 // readTail carries out a Read verdict for batch i. It raises a notice if the user may not read the log or the
 // topic's policy.
+//
+// Without READ, the retry is stored again if anybody has written to the partition since.
 func (s *Step) readTail(i int, tail *stamp.Tail, batch []stamp.Record, from int64) error {
 	log := s.ask.ViewLog(i)
 	var err error

@@ -30,7 +30,7 @@ import (
 //   - It is older than UPSTREAM_GIVE_UP.
 //   - Its client is on another machine, and so may have come back through another Oncegate. In a service mesh, every client
 //     looks local, so this check misses it.
-//   - Its client had disconnected, had got an error, or had written to a new leader.
+//   - Its client had disconnected, or had got an error.
 //   - Another batch of its client for that partition waits for a retry, which it would overtake.
 //
 // It is also left if its client logs in itself, since Oncegate has no login to send it with. And it is left before Kafka

@@ -168,7 +168,7 @@ type Writer[T, R any] struct {
 	// TrustsOffsets says whether a former leader's error without an offset counts as "not stored"; see
 	// produceerr.Response.IsTurnedAway.
 	TrustsOffsets bool
-	// Serial limits the batches in flight to one.
+	// Serial limits the batches in flight to one. It is for brokers that don't check sequence numbers.
 	Serial bool
 	// Patience is added to the time after which a batch is overdue.
 	Patience int64
@@ -210,6 +210,7 @@ type Writer[T, R any] struct {
 	// lastSentAt is the time from which Plan counts the gap to the next batch.
 	lastSentAt int64
 
+	// answers has the outcomes that the caller has not fetched yet, in the client's order.
 	answers []Answer[T, R]
 }
 
