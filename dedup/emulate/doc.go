@@ -14,6 +14,9 @@
 //   - An unknown producer may have written through another process. So the log is searched for
 //     its batches, too, until the next one in its sequence isn't there.
 //
+// After a restart, that search begins at the batch's timestamps, since no offset is known. It misses a first attempt whose
+// timestamps are much earlier than the retry's.
+//
 // The package is a pure state machine: no sockets, no goroutines, no locks and no clock.
 // testdata/*.txt shows each rule as a dialogue.
 package emulate

@@ -137,6 +137,7 @@ func (r *Reader) scanByLongID(value []byte, paths []path) (Why, error) {
 		return failure, nil
 	}
 	first := r.avroFields(fitting[0], body, paths)
+	// Both schemas fit the value. If they give different ids, a guess could skip a new message, so it gets none.
 	if len(fitting) == 2 && !bytes.Equal(first, r.avroFields(fitting[1], body, paths)) {
 		return TwoSchemas, nil
 	}

@@ -8,7 +8,8 @@ import (
 // Mark says where the old records of one record key lie in a partition. The zero Mark stands for none.
 //
 // An old record opens the mark before it is written, and closes it once its offset is known. The opening must be with the
-// ids before the client gets its success. The closing may come later or never: an open mark only causes duplicates.
+// ids before the client gets its success. The closing may come later or never: an open mark only causes duplicates. So after
+// an error or a kill, the record key's next repeat may be stored again.
 //
 // A value with a new id ends the mark: the record key then has its newest value, whichever repeat is skipped. Otherwise a busy
 // key's late repeats would renew its mark for ever. That news may come later or never, too.

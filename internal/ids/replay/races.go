@@ -10,7 +10,8 @@ import "slices"
 //     never lands, and the id looks new the next time. So the caller first settles its slot; see Defer.
 //   - The other producer fills the slot of a pending tombstone with only the values after it.
 //
-// Hence the caller asks FindRaced before each write of a batch, and after each that was not its last.
+// Hence the caller asks FindRaced before each write of a batch, and after each that was not its last. Both producers may
+// store a value again, so it can have more copies than were sent.
 
 // unknownEnd stands for the end of a record that may lie anywhere, or is not written yet.
 const unknownEnd = 1<<63 - 1

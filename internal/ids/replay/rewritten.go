@@ -4,6 +4,9 @@ package replay
 // key may just have been stored again, and would then stay last. The record key's mark can't show this, since the retry
 // opens it, too. So there is a second mark for each producer and record key. Only the producer's records that are stored
 // again, or were unresolved, change it. The caller keeps it like any other mark, so it outlives the process.
+//
+// The record key's mark has only the stamp of its last old record. If that is another producer's, a new process can't tell a
+// retry from a repeat, and stores it again. The producer's later retries then follow it.
 
 // RewritesKey returns the name of a producer's mark for a record key. It takes the place of that record key in a Change.
 // Marks are saved under it, so it must not change.

@@ -2,7 +2,11 @@ package replay
 
 // While Oncegate may have forgotten ids, a value with a new id may be an old one. If a program sends "v1, v2" again,
 // and only v2 is recognised, a compacted topic would end with v1. So v2 is stored again, too, unless it lies after
-// v1 already. A client's retry is not a replay: it only completes what its first attempt has begun.
+// v1 already. A client's retry is not a replay: it only completes what its first attempt has begun. So the Memory knows
+// which records got no success.
+//
+// A sender is one instance of an idempotent producer, or else one connection. Its repeats are still skipped if it has stored
+// nothing for their record key. So the second run of a job whose ids are all known is skipped as a whole.
 
 // value is the entry for a record key for which a sender has written a value that may be an old one.
 type value struct {

@@ -1,6 +1,8 @@
 // Package keystore keeps the ids of records in a store that several Oncegates share: Redis, Valkey or
 // Kvrocks. dedup/keys has the rules.
 //
+// The store only says which slot an id belongs to. It is no lock, so nobody waits for an Oncegate that hangs.
+//
 // The store holds one string for each id (see value.go). Claims take one round trip. Their outcomes
 // are sent with or after the next claims, or within a second.
 package keystore

@@ -13,7 +13,8 @@ import (
 // A retry learns only where its own ids are pending. So it has to read the slot, unless it knows that it has all ids of
 // the claim. For a user who may not read, each claim leaves a summary, which is a digest of the slot and its ids.
 //
-// A producer id has one slot in doubt in a partition. So each summary replaces the one before it.
+// A producer id has one slot in doubt in a partition. So each summary replaces the one before it. It is kept for a day, as
+// long as the brokers remember the producer id.
 
 // nameOfSummary returns the name of the newest summary of a slot's producer id and partition.
 func nameOfSummary(slot keys.Slot) string {

@@ -13,6 +13,7 @@ import (
 
 // nameOfSlot returns the name under which the store holds the keys.Writers of a slot, as a decimal
 // number. It is longer than the name of any id.
+// The entry lives as long as a pending id: a day longer than the window.
 func nameOfSlot(slot keys.Slot) string {
 	return fmt.Sprintf("%sslot:%x:%d:%d:%d:%d", prefix, slot.Topic, slot.Partition, slot.ProducerID, slot.Epoch, slot.First)
 }

@@ -184,7 +184,7 @@ type Writer struct {
 	acks0Parts int
 	// lastRequest is the number of the newest request with a part whose client waits for the response.
 	lastRequest int
-	// lastOffset is that of the last stored part, or −1. No later part can lie before it, so searches begin there.
+	// lastOffset is that of the last stored part, or −1. A search for a later part begins there.
 	lastOffset int64
 	busyAt     int  // its index in Set.busy, or −1
 	isReady    bool // it is in Set.ready

@@ -137,6 +137,7 @@ func (e *Emulator) since(c *checked) time.Time {
 
 // idleTime returns how long a partition with this number of producers remembers an idle producer. If the
 // producer comes back later, the log is searched once, and any sequence is accepted.
+// The time is shorter where there are many producers, so that short-lived ones can't fill the memory.
 func idleTime(producers int) time.Duration {
 	switch {
 	case producers > 10_000:

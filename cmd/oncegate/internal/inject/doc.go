@@ -5,5 +5,5 @@
 // The webhook reads only the fields of a pod that it needs, and answers with a JSON
 // patch (RFC 6902). So unknown fields stay as they are. The types of k8s.io/api
 // would make the binary larger by a quarter, and controller-runtime by three
-// quarters (docs/design.md).
+// quarters. Every sidecar would carry that, since it is the same binary.
 package inject

@@ -10,6 +10,7 @@ import (
 // namespace copies a namespace's annotation into a label of the same name, since the
 // API server selects namespaces only by label. If the annotation is removed, the
 // label is removed too.
+// Without a label to select by, all pods would depend on the injector.
 func namespace(m *metadata) (*decision, error) {
 	a := &decision{outcome: labelled}
 	value, annotated := m.Annotations[annotationInject]

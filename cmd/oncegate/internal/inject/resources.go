@@ -128,6 +128,8 @@ var addedLimits = map[string]struct{ request, lowest, highest amount }{
 // addedLimit returns the limit that the injector adds by itself. Within its range, it is the
 // highest limit of the pod's containers, because a LimitRange's maximum for containers must allow
 // that value.
+// It comes from the pod alone. To see quotas and LimitRanges, the injector would need the right to read them in all
+// namespaces.
 func (p *pod) addedLimit(name string) amount {
 	limit := addedLimits[name].lowest
 	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {

@@ -46,6 +46,7 @@ func httpServer(h http.Handler) *http.Server {
 }
 
 // QuitHandler returns the handler for QUIT_ADDRESS. POST /quitquitquit calls quit.
+// It has an address of its own, because a service mesh makes other pods look local at the admin address.
 func QuitHandler(quit func()) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /quitquitquit", func(w http.ResponseWriter, r *http.Request) {

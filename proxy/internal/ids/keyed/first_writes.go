@@ -40,6 +40,7 @@ func (k *Keys) NoteSlotFull(kb *Batch) {
 
 // MayGetOldValue reports whether a write on its way may still fill the slot of a batch's verdict, and so replace a
 // newer value of a record key. raw is the client's batch.
+// If not, the slot needs no fence: its first attempt has got its response, or no record has a record key.
 func (k *Keys) MayGetOldValue(kb *Batch, raw []byte) bool {
 	rows := kb.decodeRecordKeys(raw)
 	if rows == nil || !slices.ContainsFunc(kb.Verdict.Write, func(i int) bool { return rows[i].Key != 0 }) {

@@ -179,6 +179,9 @@ func (s *sharedStore) CountFailedSearch(c *keys.Claim) bool {
 
 // IsExpired can be true after a kill. A client gets its success before the server is told. If Oncegate dies
 // in between, the ids stay pending.
+//
+// A repeat that finds such an id within its window marks it as stored, for another window. So it counts for at most twice
+// the window. Under a rule that does not end on time, it always counts.
 func (s *sharedStore) IsExpired(kb *Batch) bool {
 	return kb.Rule.EndsOnTime() && time.Since(time.UnixMilli(kb.Verdict.Claim.At)) > s.k.WindowOf(kb.Rule)
 }

@@ -22,7 +22,7 @@ import (
 // the broker would acknowledge it even if the slot holds the other batch.
 //
 // The letters of a verdict are written before its records are written or acknowledged. So neither a broker nor a
-// receipt can answer the retry of a batch whose letters are missing.
+// receipt can answer the retry of a batch whose letters are missing. The letters of one partition keep their order.
 
 var lettersNotWritten = notices.Notice{
 	What:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",

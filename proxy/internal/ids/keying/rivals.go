@@ -25,6 +25,7 @@ func (j *job) wasFullBeforeClaim() bool {
 //
 // Asking the shared store takes a round trip, so that is done only if the broker had the slot before. Kafka shows that by
 // a log append time in its response, unless the topic has such times anyway.
+// So with LogAppendTime, the offsets can be wrong.
 func (j *job) mayHaveRivalsOrder() bool {
 	kb, v := j.kb, &j.kb.Verdict
 	if j.last.Response.LogAppendTime < 0 || !j.store.IsShared() || len(v.Write) < 2 || len(v.Write) > len(v.Claim.Records()) {

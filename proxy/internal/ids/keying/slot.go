@@ -297,6 +297,9 @@ func (j *job) holdsOwnBatch(logged []keys.Record) bool {
 // mayBeForgotten reports whether the brokers may have forgotten the producer id of a claim's slot. They remember it for
 // a day, counted from the timestamps of its records. After that, they would fill the slot again. If Kafka has no
 // idempotence, it also matters whether Oncegate still remembers the producer id.
+//
+// Brokers are trusted for half of that day. An older slot is read before it is written. Its age counts from its claim, or
+// from the records' timestamps if these are older. A retry with a new timestamp hides the age of its first attempt.
 func (s *Step) mayBeForgotten(kb *keyed.Batch, c *keys.Claim) bool {
 	return time.Since(time.UnixMilli(min(c.At, kb.OldestTimestamp))) > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
 }

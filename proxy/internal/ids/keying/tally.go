@@ -77,6 +77,8 @@ func (rep *reporter) topicOf(part *wire.ProducePartition) string {
 var countSeed = maphash.MakeSeed()
 
 // noteCountedIn records that n records in a slot are counted, and returns how many of them were not counted before.
+// A broker acknowledges every copy in a slot, so the last slots are remembered. Two Oncegates that write one message at the
+// same time may both count it as stored.
 func (rep *reporter) noteCountedIn(slot keys.Slot, n int) int {
 	slot.From = 0
 	return rep.cfg.Stats.Counted.Add(maphash.Comparable(countSeed, slot), n)

@@ -15,6 +15,9 @@ import (
 // are stored already, or the new records go into one new slot. But some ids may be pending in an older slot, and nobody
 // knows yet whether they are stored. Their records must go into that same slot, so that the broker recognises a second
 // copy. The job finds out what the slot holds, and asks the core again. The last turn handles the remaining records.
+//
+// So a retry with new records costs two more round trips. The first confirms the topic. The second writes the old slot and
+// reads it back. Records without an id can add further turns.
 
 // maxClaimed is how many ids several jobs claim at once. A store has two seconds to answer.
 const maxClaimed = 8192
@@ -84,7 +87,13 @@ func (j *job) propose() {
 	}
 }
 
-// decide gets the verdict for the next turn.
+// decide gets the verdict for the next turn. It does the steps that prepare has not done for the whole round: look up the
+// ids, read the marks, propose a verdict, and verify the topic. A flag for each says that it is done.
+//
+// The invariant: no record is skipped as stored, and no batch takes several turns, before the broker has confirmed the
+// topic and the right to write. So the verdict on stored ids comes after that check. If no id is stored, the verdict
+// comes first: it usually needs one write, and that write is the check. After nil, kb.Verdict is this turn's, and
+// carryOut must follow. After an error, a verdict that was proposed is withdrawn.
 func (j *job) decide() error {
 	kb := j.kb
 	if !kb.LookedUp {
@@ -100,6 +109,7 @@ func (j *job) decide() error {
 	if !j.isProposed {
 		j.propose()
 	}
+	// A proposal serves one turn. The table has changed by the next one.
 	j.isProposed = false
 	if j.mustVerify() {
 		if err := j.verify(j.broker()); err != nil {
@@ -110,6 +120,7 @@ func (j *job) decide() error {
 		}
 		j.isVerified = true
 	}
+	// Some ids are stored. That counts only now that the topic is known to be the same.
 	if !j.hasVerdict {
 		kb.Verdict = j.cfg.Keys.Submit(kb, j.mayBeForgotten)
 		j.noteVerdict()

@@ -159,7 +159,7 @@ const (
 // Writer is the state of one partition. R holds the fields of a response that no decision depends on. The zero value needs
 // an epoch.
 //
-// Each part is in one queue from Add until its answer. The first stamped parts belong to the batches, in the same order, and
+// Each part is in one queue from Add until its answer. The oldest parts belong to the batches, in the same order, and
 // the others wait. So a batch needs no list of its parts, and answers leave in the client's order.
 type Writer[T, R any] struct {
 	// Retries says whether the writer sends a batch again after a leader change or a broken connection.

@@ -120,6 +120,8 @@ func (w *Writer[T, R]) refuseJoined(b *batch[R]) {
 }
 
 // learnLimit makes the next batches smaller, if the oldest one was too large.
+// The writer does not know the topic's max.message.bytes, so it takes half of what was refused. Parts above half of that
+// limit can never be joined.
 func (w *Writer[T, R]) learnLimit(b *batch[R]) {
 	if !produceerr.IsTooLarge(b.response.Code) {
 		return

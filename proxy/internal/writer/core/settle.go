@@ -179,6 +179,7 @@ func (w *Writer[T, R]) decide(b *batch[R]) {
 	// The slot may hold other records. The part's owner reads it.
 	case b.Origin == Refill:
 		w.answerOldest(InDoubt)
+	// As after UNKNOWN_SERVER_ERROR. Nobody knows what is stored, so all parts get the error.
 	case b.Origin == Fresh && m.BelongsToBatch() && m.Outcome == produceerr.Unknown:
 		w.refuse(b) // it may be stored, so no part of it is sent again
 	case b.inDoubt && b.searched == 0 && !b.isBare(): // the error is about this attempt, not about the earlier ones
