@@ -7,7 +7,7 @@ to=$(cd "$1" && pwd)
 cd "$(dirname "$0")/.."
 
 cp -R README.md CHANGELOG.md CONTRIBUTING.md docs "$to/"
-for page in README.md CHANGELOG.md CONTRIBUTING.md docs/*.md; do
+for page in README.md CHANGELOG.md CONTRIBUTING.md docs/*.md docs/dev/*.md; do
   folder=$(dirname "$page")
   # Links with a colon lead to the web.
   grep -oE '\]\([^):# ]+[)#]' "$page" | sed 's/^..//; s/.$//' | while read -r target; do

@@ -37,7 +37,7 @@ var languages = []string{"sh", "console", "text", "ini", "yaml", "go", "java", "
 // pages returns all pages of the manual.
 func pages(t *testing.T) (all []page) {
 	t.Helper()
-	paths := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}
+	paths := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "docs/dev/design.md"}
 	inDocs, err := filepath.Glob(root + "docs/*.md")
 	if err != nil || len(inDocs) < 10 {
 		t.Fatalf("%d pages in docs, %v", len(inDocs), err)
