@@ -241,8 +241,8 @@ func (k *cluster) restore(t *testing.T, topic string, log []byte, withProducers 
 	}
 }
 
-// This tree is killed while a joined batch is stored, but unanswered. The newest release can't find its later parts in
-// the log, and must not refuse their retries for ever.
+// This tree is killed while a joined batch is stored, but unanswered. Release 0.4.0 can't find its later parts in
+// the log, and must not refuse their retries for ever. Nor may a later release.
 func TestTheWayBackWithAJoinedBatch(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "stored.zip")
@@ -264,8 +264,10 @@ func TestTheWayBackWithAJoinedBatch(t *testing.T) {
 		<-joined.sprung
 	}}
 	st.record(t, current(t), path)
-	s := st.replay(t, released(t, releases[len(releases)-1]), path, true)
-	if code, _ := try(t, s.Bootstrap(), part("c")); code != 0 {
-		t.Errorf("the retry gets the error %d", code)
+	for _, revision := range releases[slices.Index(releases, "5c7dbd42"):] {
+		s := st.replay(t, released(t, revision), path, true)
+		if code, _ := try(t, s.Bootstrap(), part("c")); code != 0 {
+			t.Errorf("%s: the retry gets the error %d", revision, code)
+		}
 	}
 }
