@@ -79,7 +79,7 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 		{"customers json:customer observe dead-letter=kept", true, loses},
 		{"typed json:id enforce dead-letter=kept", true, "they go to kept"},
 		{"account json:id enforce compare=json:cents dead-letter=kept", false, "differ in json:cents"},
-		{"retimed json:id enforce dead-letter=kept", true, ""},
+		{"retimed json:id enforce dead-letter=kept", true, "add compare=json:cents to the rule"},
 		{"customers json:customer enforce conflict=reject", false, "conflict=reject refuses 178 of"},
 		{"customers json:id enforce", true, ""},
 		{"one json:id enforce", false, "leave out 1 of the newest 198 records of one: they have the json:id of an earlier one, but differ in json:cents"},

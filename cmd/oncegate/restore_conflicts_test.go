@@ -118,14 +118,16 @@ func TestRestoreConflictsComparesWithTheTopic(t *testing.T) {
 }
 
 // One conflict is the newest message of its record key. The other's record key has got a later value.
-func TestRestoreConflictsOfACompactedTopic(t *testing.T) {
-	broker := auditBroker(t, "left-out")
-	audited.CreateTopic(t, auditProducer(t, broker), "payments", 1, map[string]*string{"cleanup.policy": new("compact")})
-	gate := auditProducer(t, gateBefore(t, broker, "IDEMPOTENCY_KEYS="+paymentsRule))
-	produceForAudit(t, gate, "payments", sentPayment("a", "1", 5, 0), sentPayment("b", "2", 5, 0))
-	produceForAudit(t, gate, "payments", sentPayment("a", "1", 6, 1), sentPayment("b", "2", 6, 1))
-	produceForAudit(t, gate, "payments", sentPayment("c", "2", 7, 2))
-	for _, count := range []string{"1", "0"} {
-		restoreStep{paymentsRule, "--conflicts", 1, 4, []string{"1 dead letters stay out, since the compacted topic", "put back into payments: " + count}}.run(t, broker)
+func TestRestoreConflictsKeepsLastValues(t *testing.T) {
+	for policy, rule := range map[string]string{"compact": paymentsRule, "delete": paymentsRule + " precaution=on"} {
+		broker := auditBroker(t, "left-out")
+		audited.CreateTopic(t, auditProducer(t, broker), "payments", 1, map[string]*string{"cleanup.policy": &policy})
+		gate := auditProducer(t, gateBefore(t, broker, "IDEMPOTENCY_KEYS="+rule))
+		produceForAudit(t, gate, "payments", sentPayment("a", "1", 5, 0), sentPayment("b", "2", 5, 0))
+		produceForAudit(t, gate, "payments", sentPayment("a", "1", 6, 1), sentPayment("b", "2", 6, 1))
+		produceForAudit(t, gate, "payments", sentPayment("c", "2", 7, 2))
+		for _, count := range []string{"1", "0"} {
+			restoreStep{rule, "--conflicts", 1, 4, []string{"1 dead letters stay out, since the compacted topic", "put back into payments: " + count}}.run(t, broker)
+		}
 	}
 }

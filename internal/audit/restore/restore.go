@@ -30,6 +30,9 @@ type Job struct {
 	// Rule is the identity of the topic's rule, if that is known and has compare=. Window is that rule's.
 	Rule   *records.Identity
 	Window time.Duration
+	// LastValueCounts is set if the topic's rule has precaution=on. Then no letter may replace a newer value of its record
+	// key, as on a compacted topic.
+	LastValueCounts bool
 	// OnlyConflicts puts back the letters that differ from their originals under Rule, and no others. By must be Rule.
 	OnlyConflicts bool
 	// OnRepeats is called before anything is written, if By would put back letters that the rule takes for equal to another
@@ -157,8 +160,10 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	return done, err
 }
 
+func (j *Job) keepsLastValues() bool { return j.LastValueCounts || j.Topic.Compacted() }
+
 func (j *Job) newChooser() *chooser {
-	c := newChooser(j.Topic.Compacted(), j.By != nil && j.By.OnlyKeyOrContent() && !j.OnlyConflicts)
+	c := newChooser(j.keepsLastValues(), j.By != nil && j.By.OnlyKeyOrContent() && !j.OnlyConflicts)
 	if j.OnlyConflicts {
 		var whole []int32
 		for _, r := range j.Topic.Ranges {
@@ -292,7 +297,7 @@ func (j *Job) hasPartition(l *deadletter.Letter) bool {
 
 // noteRule adds a letter's rule to those whose ids are read. They matter only on a compacted topic.
 func (j *Job) noteRule(rule string) {
-	if _, noted := j.rules[rule]; noted || j.By == nil || j.OnlyConflicts || !j.Topic.Compacted() {
+	if _, noted := j.rules[rule]; noted || j.By == nil || j.OnlyConflicts || !j.keepsLastValues() {
 		return
 	}
 	if j.rules == nil {

@@ -7,10 +7,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/fake"
 )
 
@@ -72,4 +75,23 @@ func TestPrecautionOfANewTopicInMemory(t *testing.T) {
 			Expect(t, "the precaution afterwards", takesPrecaution(t, c.event(t, r, inDir)), c.want)
 		})
 	}
+}
+
+// A topic moves to a rule that is older than its first batch. That rule lacks the topic's ids all the same.
+func TestNewTopicMovesToAnOlderRule(t *testing.T) {
+	t.Parallel()
+	var rules []keyed.Rule
+	r := newTopicRig(t, "compact", func(c *proxy.Config) {
+		own, others := c.Keys.Rules[0], c.Keys.Rules[0]
+		own.Header, others.Topics = "other", "*"
+		rules = []keyed.Rule{own, others}
+		c.Keys.Rules = rules
+	})
+	first := rows("k=0#a")
+	first.Topics[0].Partitions[0].Records = batches.Of(batches.Plain(), kmsg.Record{
+		Key: []byte("k"), Value: []byte("0"), Headers: []kmsg.Header{{Key: "other", Value: []byte("a")}},
+	})
+	Expect(t, "the first batch", r.Dial(t).Produce(first)[0].Code, 0)
+	r.Keys.SetRules(rules[1:])
+	Expect(t, "the precaution", takesPrecaution(t, r), true)
 }

@@ -276,12 +276,21 @@ func (f *restoreFlags) registry() (*identity.Registry, error) {
 	return registry, err
 }
 
+// asIfCompacted returns a remark if the topic may count as compacted only because of its rule.
+func (f *restoreFlags) asIfCompacted() string {
+	if f.rule != nil && f.rule.precaution {
+		return " (with precaution=on, any topic counts as compacted)"
+	}
+	return ""
+}
+
 // job returns the job, without its topics. It writes nothing yet.
 func (f *restoreFlags) job(ctx context.Context, registry *identity.Registry, stdout, stderr io.Writer) (*restore.Job, error) {
 	job := &restore.Job{Send: sendNothing, OnlyConflicts: f.conflicts}
 	if f.all {
 		return job, nil
 	}
+	job.LastValueCounts = f.rule != nil && f.rule.precaution
 	id := records.Identity{By: records.ByParts, Topic: f.topic, Registry: registry}
 	if err := id.Deliveries.UnmarshalText([]byte(input.Unquote(os.Getenv("IDEMPOTENCY_DELIVERY_HEADERS")))); err != nil {
 		return nil, fmt.Errorf("IDEMPOTENCY_DELIVERY_HEADERS: %w", err)
@@ -333,7 +342,7 @@ func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 		fmt.Fprintf(stdout, "No message has %s, so no conflict shows there. If the name is wrong, correct compare=.\n", printable.Text(strings.Join(r.Unseen, " or ")))
 	}
 	doubt(int64(r.Different-r.Undecided), "dead letters differ from the stored message with their id. If they are repeats with a change, such as a new time, all is well; otherwise --by %s is not their id", f.by)
-	doubt(int64(r.Outdated), "dead letters stay out, since the compacted topic may have newer values; compare them yourself")
+	doubt(int64(r.Outdated), "dead letters stay out, since the compacted topic may have newer values; compare them yourself"+f.asIfCompacted())
 	doubt(r.Deleted, "messages of %s were deleted by Kafka, and can't be put back", f.deadLetter)
 }
 

@@ -21,6 +21,7 @@ type topicRule struct {
 	compare    *identity.Identity // nil if the rule has no compare=
 	window     time.Duration
 	deadLetter string
+	precaution bool // it has precaution=on
 }
 
 func (r *topicRule) compares() bool { return r != nil && r.compare != nil }
@@ -68,7 +69,7 @@ func ruleOf(topic string) (*topicRule, error) {
 		return nil, nil
 	}
 	r := cfg.IdempotencyKeys[i]
-	rule := &topicRule{window: cmp.Or(r.Window, cfg.IdempotencyWindow), deadLetter: r.DeadLetter}
+	rule := &topicRule{window: cmp.Or(r.Window, cfg.IdempotencyWindow), deadLetter: r.DeadLetter, precaution: r.Precaution == "on"}
 	rule.identity, err = identity.Parse(r.Identity())
 	if err == nil && r.Compare != "" {
 		rule.compare, err = identity.Parse(r.Compare)

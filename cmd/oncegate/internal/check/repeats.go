@@ -53,7 +53,7 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 		c.Problem(text, "if they are messages of their own, correct the rule; "+findID+". If they are repeats, "+accept)
 	case different > 0:
 		c.Note(text, "unless they are repeats, correct the rule before you enforce it; "+findID)
-	case retimed > 0 && s.otherContent > 0 && rule.DeadLetter == "" && !rule.DropConflicts:
+	case retimed > 0 && s.otherContent > 0 && !rule.DropConflicts:
 		c.Note("enforce would leave out "+count(retimed)+": they "+same,
 			"if these are repeats with a new time, "+addCompare+", so that only real conflicts count; if each time is an event of its own, add that field to the identity")
 	}

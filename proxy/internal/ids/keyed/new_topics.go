@@ -2,6 +2,7 @@ package keyed
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -46,7 +47,7 @@ func (k *Keys) MeetTopic(ctx context.Context, kb *Batch, isEmpty func() bool) {
 }
 
 // In memory, the note is an entry among the ids, so it outlives a restart as they do. Its offset is the time that it is about, or
-// 0 once it is void.
+// 0 once it is void. In the place of a partition, it has a digest of the rule's identity.
 
 // emptyKey names the note of a topic.
 func emptyKey(topicID [16]byte) keys.Key {
@@ -64,19 +65,37 @@ func (m *memoryStore) noteIfEmpty(_ context.Context, kb *Batch, isEmpty func() b
 	defer m.k.mu.Unlock()
 	if !m.uncheckedAt.Has(kb.TopicID) { // an unchecked batch may still be on its way
 		m.registerTopic(kb.TopicID, kb)
-		m.saveEmpty(kb.TopicID, since)
+		m.saveEmpty(kb.TopicID, keys.Place{Partition: emptyUnder(kb.Rule), Offset: since})
 	}
 }
 
-// wasEmpty reports whether a topic was empty when its rule had all ids since a time. The lock is held.
-func (m *memoryStore) wasEmpty(topicID [16]byte, since int64) bool {
-	note, isNoted := m.k.enforced.Find(emptyKey(topicID))
+// identityDigest changes if a rule gives the same records other ids. The shared store keeps it.
+func (r *Rule) identityDigest() uint64 {
+	return xxhash.Sum64String(fmt.Sprintf("%s%s %s", r.Name().Kind, r.Name().Rest, r.Deliveries))
+}
+
+func emptyUnder(r *Rule) int32 { return int32(r.identityDigest() >> 33) }
+
+// wasEmpty reports whether a batch's topic was empty when its rule had all ids since a time. The lock is held.
+func (m *memoryStore) wasEmpty(kb *Batch, since int64) bool {
+	note, isNoted := m.k.enforced.Find(emptyKey(kb.TopicID))
+	if isNoted && note.Partition != emptyUnder(kb.Rule) { // the topic has moved to another rule, which lacks its earlier ids
+		m.voidEmpty(kb.TopicID)
+		return false
+	}
 	return isNoted && note.Offset > 0 && note.Offset >= since
 }
 
+// voidEmpty makes the note of a topic void, if it has one. The lock is held.
+func (m *memoryStore) voidEmpty(topicID [16]byte) {
+	if note, isNoted := m.k.enforced.Find(emptyKey(topicID)); isNoted && note.Offset > 0 {
+		m.saveEmpty(topicID, keys.Place{})
+	}
+}
+
 // saveEmpty sets the note of a topic. The lock is held.
-func (m *memoryStore) saveEmpty(topicID [16]byte, since int64) {
-	note := keys.Stored{Key: emptyKey(topicID), Place: keys.Place{Offset: since}}
+func (m *memoryStore) saveEmpty(topicID [16]byte, content keys.Place) {
+	note := keys.Stored{Key: emptyKey(topicID), Place: content}
 	m.k.enforced.SetTime(time.Now().UnixMilli())
 	m.k.enforced.Add(topicID, note.Key, note.Place)
 	if m.k.usesJournal() {

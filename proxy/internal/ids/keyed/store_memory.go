@@ -144,7 +144,7 @@ func (m *memoryStore) checkedSince(_ context.Context, kb *Batch) int64 {
 	switch {
 	case !isRuled:
 		return time.Now().UnixMilli()
-	case m.wasEmpty(kb.TopicID, since):
+	case m.wasEmpty(kb, since):
 		return 0
 	}
 	uncheckedAt, _ := m.uncheckedAt.Get(kb.TopicID)
@@ -167,9 +167,7 @@ func (m *memoryStore) NoteUnchecked(topicID [16]byte) {
 	m.k.mu.Lock()
 	defer m.k.mu.Unlock()
 	m.uncheckedAt.Put(topicID, time.Now().UnixMilli())
-	if m.wasEmpty(topicID, 0) {
-		m.saveEmpty(topicID, 0)
-	}
+	m.voidEmpty(topicID)
 }
 
 func (m *memoryStore) registerTopic(topicID [16]byte, kb *Batch) {

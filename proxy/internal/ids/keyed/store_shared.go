@@ -3,11 +3,8 @@ package keyed
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/recent"
@@ -224,8 +221,7 @@ func (s *sharedStore) checkedSince(ctx context.Context, kb *Batch) int64 {
 
 // enforced names a batch's topic and rule for the server.
 func (s *sharedStore) enforced(kb *Batch) keystore.Enforced {
-	identity := xxhash.Sum64String(fmt.Sprintf("%s%s %s", kb.Rule.Name().Kind, kb.Rule.Name().Rest, kb.Rule.Deliveries))
-	return keystore.Enforced{Topic: kb.TopicID, Identity: identity, Window: s.k.WindowOf(kb.Rule)}
+	return keystore.Enforced{Topic: kb.TopicID, Identity: kb.Rule.identityDigest(), Window: s.k.WindowOf(kb.Rule)}
 }
 
 func (s *sharedStore) NoteUnchecked(topicID [16]byte) { s.server.NoteUnchecked(topicID) }
