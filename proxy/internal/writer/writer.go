@@ -132,6 +132,9 @@ type Part struct {
 // Header returns the header with which the part has come.
 func (p *Part) Header() *wire.BatchHeader { return &p.header }
 
+// Codec returns the part's codec, or 0 if it is not compressed.
+func (p *Part) Codec() int16 { return p.header.Attributes & codecBits }
+
 // Result is the outcome of a part.
 type Result struct {
 	Outcome core.Outcome
@@ -140,6 +143,7 @@ type Result struct {
 	Resent     bool  // its batch was sent more than once
 	Lost       bool  // a response to it was lost
 	Together   bool  // all parts have failed with this error
+	Lasts      bool  // smaller batches of the filter would get the same error
 	IsOwnError bool  // the error is the filter's, and not a broker's
 	Newest     int64 // the newest timestamp in its batch
 
@@ -408,7 +412,7 @@ func (s *Set) describe(p *Part) core.Part[*Part] {
 	}
 	left := time.UnixMilli(h.MaxTimestamp).Add(trustedAge).Sub(s.cfg.Clock.After(since, 0))
 	c := core.Part[*Part]{
-		Of: p, Origin: p.Origin, Records: h.RecordCount, Bytes: len(p.Batch), Compressed: h.Attributes&codecBits != 0,
+		Of: p, Origin: p.Origin, Records: h.RecordCount, Bytes: len(p.Batch), Codec: p.Codec(),
 		Remembered: since + int64(max(0, min(left, trustedIdleness))), Stamp: p.Stamp, Before: p.Before,
 		Acks: p.Acks, Acks0: p.usesAcks0(),
 	}
@@ -416,7 +420,7 @@ func (s *Set) describe(p *Part) core.Part[*Part] {
 	// Attributes other than the codec hold for a whole batch, so they would spread to the other parts.
 	case h.Attributes&^codecBits != 0:
 		c.MaxParts = 1
-	case c.Compressed:
+	case c.Codec != 0:
 		c.MaxParts = maxCompressedParts
 	}
 	return c

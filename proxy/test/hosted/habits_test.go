@@ -119,6 +119,26 @@ func TestOtherCodec(t *testing.T) {
 	})
 }
 
+// The service refuses every batch. The producer gets its errors at once, and does not fall behind.
+func TestFinalErrorThatLasts(t *testing.T) {
+	t.Parallel()
+	for name, h := range map[string]habits{"a codec": {onlyGzip: true}, "throttling": {refusesAll: policyViolation}} {
+		t.Run(name, func(t *testing.T) {
+			withAndWithoutRule(t, func(t *testing.T, b *Bubble, rule func(*proxy.Config)) {
+				p := through(b, h, rule).producer(kgo.ProducerBatchCompression(kgo.SnappyCompression()))
+				for range 500 {
+					p.send(0, 500)
+					time.Sleep(takes / 4)
+				}
+				Expect(t, "harm", p.finish(), harm{failed: 500})
+				if wait := p.longest[0]; wait > time.Second {
+					t.Errorf("the longest wait is %v", wait)
+				}
+			})
+		})
+	}
+}
+
 // A partition moves, which takes a second. The writer finds the leader that is meant for its client.
 func TestZones(t *testing.T) {
 	t.Parallel()

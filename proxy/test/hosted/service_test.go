@@ -28,6 +28,7 @@ type habits struct {
 	// learn.microsoft.com/azure/event-hubs/apache-kafka-troubleshooting-guide. AutoMQ gives UNKNOWN_SERVER_ERROR if it
 	// can't pass a batch on to another zone: its package kafka.automq.zerozone.
 	refusesNext int16
+	refusesAll  int16 // the same for every batch
 	// AutoMQ names a leader in the zone that the client id has after "automq_az=", and refuses that client elsewhere: the
 	// same package. Here that is node 0, and node 1 leads for all other clients.
 	hasZones bool
@@ -188,6 +189,8 @@ func (s *service) refusalOf(p kmsg.ProduceRequestTopicPartition, leads bool) (co
 		return wire.NotLeaderOrFollower
 	case s.onlyGzip && kgo.CompressionCodecType(h.Attributes&7) > kgo.CodecGzip:
 		return unsupportedFormat
+	case s.refusesAll != wire.None:
+		return s.refusesAll
 	case s.refusesNext != wire.None:
 		code, s.refusesNext = s.refusesNext, wire.None
 		s.refused += int(h.RecordCount)

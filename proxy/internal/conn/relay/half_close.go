@@ -82,7 +82,7 @@ func (s *Session) linger() {
 	}
 	defer half.CloseWrite() // Close alone would reset the connection if another request has come
 	seenUnreadAt := s.out.wroteAt.Load()
-	for until := time.Now().Add(HalfCloseTimeout); time.Now().Before(until); {
+	for began := s.cfg.Clock.Now(); s.mayLinger(began); {
 		now := s.cfg.Clock.Now()
 		if s.out.mayHaveUnread() {
 			seenUnreadAt = now
@@ -95,6 +95,17 @@ func (s *Session) linger() {
 			return
 		}
 	}
+}
+
+// mayLinger reports whether a client that has been waited for since a time gets more. In a shutdown, that is more than
+// HalfCloseTimeout: its responses count as delivered, so each that a busy program drops is a duplicate.
+func (s *Session) mayLinger(since int64) bool {
+	const inShutdown = 5 * time.Second // no listener is open meanwhile
+	now, d := s.cfg.Clock.Now(), s.drain.Load()
+	if d != nil && d.hasTimeFor(0, now) {
+		return now-since < int64(inShutdown)
+	}
+	return now-since < int64(HalfCloseTimeout)
 }
 
 // isFinished reports whether the client sends no more requests, and no outstanding response is worth

@@ -91,7 +91,7 @@ func TestNoResetBeforeTheAnswersAreRead(t *testing.T) {
 	wait()
 }
 
-// A producer has not read its last success when Oncegate stops. kafka-python reads until the socket is empty, and drops
+// A busy producer has not read its last success when Oncegate stops. kafka-python reads until the socket is empty, and drops
 // all that it has read if it meets the end of the connection.
 func TestNoEndBeforeTheAnswersAreRead(t *testing.T) {
 	t.Parallel()
@@ -103,8 +103,8 @@ func TestNoEndBeforeTheAnswersAreRead(t *testing.T) {
 	began := time.Now()
 	wait := beginShutdown(r, t)
 	Eventually(t, "nothing is read any more", s.HalfClosing.Load)
-	time.Sleep(relay.HalfCloseTimeout / 5)
-	if end, ok := peer.Neighbour(c.Conn); ok && end.Closed && time.Since(began) < relay.HalfCloseTimeout {
+	time.Sleep(relay.HalfCloseTimeout * 3 / 2)
+	if end, ok := peer.Neighbour(c.Conn); ok && end.Closed && time.Since(began) < 4*relay.HalfCloseTimeout {
 		t.Error("the connection has ended before its answer was read")
 	}
 	Expect(t, "answer", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}})

@@ -187,7 +187,10 @@ func (j *job) refuseRecords(a wire.PartitionResponse) {
 	if j.kb.Verdict.Claim.Slot.Partition != j.w.To.Index {
 		a.LogStartOffset = step.UnknownOffset
 	}
-	isAboutAll := len(j.w.Parts) == 1 || produceerr.OfCode(a.ErrorCode).Cause == produceerr.Topic
+	if j.blameCodec(a) {
+		return
+	}
+	isAboutAll := len(j.w.Parts) == 1 || j.last.Lasts || produceerr.OfCode(a.ErrorCode).Cause == produceerr.Topic
 	if isAboutAll {
 		for _, part := range j.w.Parts {
 			j.refuse(part, a)
@@ -204,6 +207,21 @@ func (j *job) refuseRecords(a wire.PartitionResponse) {
 	if !isAny { // in the end, a part that Kafka refuses goes alone, and gets Kafka's own response
 		j.halve()
 	}
+}
+
+// blameCodec refuses the parts with the codec of the job's batch, if the error says that the broker lacks it. It reports whether
+// it did. A joined batch has the codec of its first compressed part.
+func (j *job) blameCodec(a wire.PartitionResponse) bool {
+	first := slices.IndexFunc(j.w.Parts, func(part *writer.Part) bool { return part.Codec() != 0 })
+	if first < 0 || !produceerr.RefusesCodec(a.ErrorCode) {
+		return false
+	}
+	return j.blame(func(sh share) *wire.PartitionResponse {
+		if sh.Codec() != j.w.Parts[first].Codec() {
+			return nil
+		}
+		return &a
+	})
 }
 
 // refuseFinally handles any other error that no client retries. The parts behind the job go on.

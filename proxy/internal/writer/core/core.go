@@ -60,11 +60,11 @@ const (
 
 // Part is a batch of the client. T is the caller's handle for it.
 type Part[T any] struct {
-	Of         T
-	Origin     Origin
-	Records    int32
-	Bytes      int
-	Compressed bool
+	Of      T
+	Origin  Origin
+	Records int32
+	Bytes   int
+	Codec   int16 // 0 unless it is compressed
 	// Acks is what the part is sent with. Acks0 is set if its client has asked for acks=0, and so never learns of an error.
 	Acks  int16
 	Acks0 bool
@@ -202,7 +202,9 @@ type Writer[T, R any] struct {
 	// writer does not.
 	failing bool
 	// refusedIDs counts the producer ids that the brokers have refused since the last success.
-	refusedIDs int
+	// refusedAlone is the final error that a single part has got since the last success, or 0; see lasts.
+	refusedAlone int16
+	refusedIDs   int
 	// needsID is set if the brokers have refused the producer id itself, so that a new epoch would not help.
 	needsID bool
 	// tickets is the last ticket. None is given out twice, so a late response can't be taken for that to a newer attempt.

@@ -9,7 +9,7 @@ import (
 )
 
 // The dialogues in testdata are the rules. "new" begins with a writer that has no state. "part" adds parts with one
-// record each, and "respond" gives the response to an attempt. After each command, the writer sends what it may.
+// record each; a name that ends in z stands for a compressed one. "respond" gives the response to an attempt. After each command, the writer sends what it may.
 func TestRules(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -49,6 +49,9 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		for i, name := range strings.Fields(td.Input) {
 			p := Part[string]{Of: name, Records: int32(number("records", 1)), Bytes: number("bytes", 100), Remembered: alwaysRemembers}
 			p.Acks = int16(number("acks", -1))
+			if strings.HasSuffix(name, "z") {
+				p.Codec = 2
+			}
 			if p.Acks == 0 {
 				p.Acks, p.Acks0 = -1, true
 			}

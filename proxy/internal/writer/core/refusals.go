@@ -12,6 +12,7 @@ import (
 // refuse gives the parts of the oldest batch its error. The next batch needs a new epoch, since a stamp never gets
 // other records.
 func (w *Writer[T, R]) refuse(b *batch[R]) {
+	w.noteRefusal(b, b.Parts)
 	w.usable = false
 	if b.inDoubt && b.meaning().Cause != produceerr.Records { // a delayed copy need not get the same error
 		w.answerOldest(InDoubt)
@@ -19,6 +20,26 @@ func (w *Writer[T, R]) refuse(b *batch[R]) {
 	}
 	w.answerOldest(b.outcome())
 }
+
+// refuseClaimed gives the filter the error for its batch.
+func (w *Writer[T, R]) refuseClaimed(b *batch[R]) {
+	lasts := w.lasts(b)
+	w.noteRefusal(b, w.held)
+	w.learnLimit(b)
+	w.answerOldest(b.outcome())
+	w.answers[len(w.answers)-1].Lasts = lasts
+}
+
+func (w *Writer[T, R]) noteRefusal(b *batch[R], parts int) {
+	if m := b.meaning(); parts == 1 && m.BelongsToBatch() && m.Cause != produceerr.Records {
+		w.refusedAlone = b.response.Code
+	}
+}
+
+// lasts reports whether a batch's error is one that the broker now gives to any batch, as a service does while it throttles. It
+// is not about records, and even a single part has got it. Halving would then cost a round trip for each part, and the
+// writer would fall further and further behind.
+func (w *Writer[T, R]) lasts(b *batch[R]) bool { return b.response.Code == w.refusedAlone }
 
 // needsLowering reports whether a batch has to go again with acks=1. Its client has asked for acks=0, so Kafka alone
 // would store it without the replicas, and nobody can be told of an error.
@@ -63,13 +84,24 @@ func (w *Writer[T, R]) mayHalve(b *batch[R]) bool {
 	switch m := b.meaning(); {
 	case b.Parts == 1 || m.Cause == produceerr.Topic:
 		return false
-	case m.Cause == produceerr.Records || m.Cause == produceerr.TopicStamps: // the latter is about a codec now
+	case m.Cause == produceerr.Records || w.refusedCodec(b) != 0:
 		return true
 	}
 	// The broker may accept the same records next time. So a delayed copy could be stored beside the halves. And the
 	// halves would come after a later batch that is stored.
 	isStored := func(later batch[R]) bool { return later.progress == stored }
-	return !b.inDoubt && !slices.ContainsFunc(w.batches, isStored)
+	return !w.lasts(b) && !b.inDoubt && !slices.ContainsFunc(w.batches, isStored)
+}
+
+// refusedCodec returns the codec for which the oldest batch is refused, or 0. A joined batch has that of its first
+// compressed part.
+func (w *Writer[T, R]) refusedCodec(b *batch[R]) int16 {
+	for _, p := range w.parts.all()[:b.Parts] {
+		if p.Codec != 0 && produceerr.RefusesCodec(b.response.Code) {
+			return p.Codec
+		}
+	}
+	return 0
 }
 
 // maxRefusedIDs is how many producer ids in a row the brokers may refuse before the client gets an error.
@@ -90,10 +122,14 @@ func (w *Writer[T, R]) refuseStamp(b *batch[R]) {
 }
 
 // refuseJoined handles the refusal of the oldest batch, which only some of its parts may deserve. The parts that the
-// broker blames get the error. If it blames none, the batch is halved until the part to blame goes alone.
+// broker blames get the error, or those with a codec that it lacks. If it blames none, the batch is halved until the part to blame goes alone.
 func (w *Writer[T, R]) refuseJoined(b *batch[R]) {
 	refused, parts := *b, w.parts.all()[:b.Parts]
+	codec := w.refusedCodec(b)
 	isBlamed := func(p *Part[T]) bool {
+		if codec != 0 {
+			return p.Codec == codec
+		}
 		return slices.ContainsFunc(refused.response.Invalid, func(i int32) bool { return p.Before <= i && i < p.Before+p.Records })
 	}
 	kept := len(parts)

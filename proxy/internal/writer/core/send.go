@@ -160,7 +160,7 @@ func (w *Writer[T, R]) joinable(parts []Part[T]) (n int, isFull bool) {
 	}
 	for ; n < maxParts; n++ {
 		p := &parts[n]
-		if p.Compressed {
+		if p.Codec != 0 {
 			limit = min(limit, max(minCompressed, int(w.roundTrip/millisecond)*compressedPerMillisecond))
 		}
 		if p.MaxParts > 0 {

@@ -40,6 +40,8 @@ type Answer[T, R any] struct {
 	Resent   bool        // the batch was sent more than once
 	Together bool        // all parts have failed with this error
 	Filtered bool        // the outcome is the filter's, and there is no Response
+	// Lasts is set for the filter's batch, if smaller ones would get the same error.
+	Lasts bool
 	// StampRefusal is set if the part is stored without its stamp. It is the error that it has got with the stamp.
 	StampRefusal int16
 }
@@ -142,7 +144,7 @@ func (w *Writer[T, R]) settle() {
 			// Only the leader has it, so its ids must not count as stored.
 			w.answerOldest(InDoubt)
 		case b.progress == stored:
-			w.failing, w.refusedIDs = false, 0
+			w.failing, w.refusedIDs, w.refusedAlone = false, 0, 0
 			w.answerOldest(Stored)
 		case b.progress == failed && w.InFlight() == 0:
 			w.decide(b)
@@ -169,8 +171,7 @@ func (w *Writer[T, R]) decide(b *batch[R]) {
 		w.rewind()
 	// Another batch may have filled its slot. Only the filter can judge the error.
 	case b.Origin == Claimed:
-		w.learnLimit(b)
-		w.answerOldest(b.outcome())
+		w.refuseClaimed(b)
 	case w.sparesAcks0(b):
 		w.refuse(b)
 	// The error is retriable. If only this batch got it, the later ones would overtake its retry.

@@ -176,7 +176,7 @@ func (w *world) key() string {
 	put(w.faults, w.restarts, w.losses, w.kills, w.added, int(w.nextID), int(w.epoch), c.stamped, c.refusedIDs)
 	flags(w.mayDouble, c.usable, c.searching, c.failing, c.needsID, c.trustedUntil > 0, c.told != nil)
 	flags(w.mayHaveFailed, w.filter.hasPut, c.mayRecur, w.staysLow, w.onlyLossCounts)
-	put(w.finals)
+	put(w.finals, int(c.refusedAlone))
 	for part, s := range w.seen {
 		if w.outcomes[part] == Undecided {
 			put(int(s.acks))
@@ -273,6 +273,9 @@ func (w *world) asked(part int) int16 {
 
 func (w *world) add() {
 	p := Part[int]{Of: w.added, Records: 1, Bytes: 100, Remembered: alwaysRemembers, Acks: -1, Acks0: w.asked(w.added) == 0}
+	if w.added+1 == w.invalid && w.invalidCode == codeFormat {
+		p.Codec = 2
+	}
 	if w.asked(w.added) == 1 && w.bug != acksJoined {
 		p.Acks = 1
 	}
