@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -98,13 +99,25 @@ func (p *Proxy) handshakeTLS(conn net.Conn, e *endpoint.Endpoint) bool {
 	}
 	p.stats.BadFrames.Add(1)
 	fields := []zap.Field{zap.Stringer("client", conn.RemoteAddr()), zap.Stringer("broker", e), zap.Error(err)}
-	// A probe only opens the port. The status page must not take it for a client whose writes fail.
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || ctx.Err() != nil {
+	if isProbe(conn, err) || ctx.Err() != nil { // the status page must not take it for a client whose writes fail
 		p.log.Warn("a connection has ended during its TLS handshake", fields...)
 		return false
 	}
 	p.log.Warn("closed a client connection: its TLS handshake failed; clients need security.protocol=SSL, and with LISTEN_TLS_CLIENT_CA_FILE also a certificate of that authority", fields...)
 	return false
+}
+
+// isProbe reports whether a TLS handshake has failed because the other side has only opened the port, or speaks HTTP. A
+// client that has sent its hello is no probe: some simply close the connection if they don't trust the certificate.
+func isProbe(conn net.Conn, err error) bool {
+	if header, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+		first := header.RecordHeader[0] // Kafka's requests begin with their length, and HTTP's with a word
+		return 'A' <= first && first <= 'Z'
+	}
+	if encrypted, ok := conn.(interface{ ConnectionState() tls.ConnectionState }); ok && encrypted.ConnectionState().Version != 0 {
+		return false
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
 // admit returns a session, or nil if the connection is refused. The caller must call removeSession.

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"regexp"
 	"slices"
@@ -28,6 +29,7 @@ type unmatchedWatch struct {
 
 	matched map[string]bool // the names and patterns that have been seen to match
 	warned  []string
+	waiting map[string]telemetry.Warning // by name, those of warned that are no fault
 }
 
 const (
@@ -43,7 +45,7 @@ func (w *unmatchedWatch) run(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	w.matched = make(map[string]bool)
+	w.matched, w.waiting = make(map[string]bool), make(map[string]telemetry.Warning)
 	var asked []string // what was unmatched when Kafka was last asked
 	var next time.Time
 	interval := recheckInterval
@@ -60,6 +62,7 @@ func (w *unmatchedWatch) run(ctx context.Context) {
 		w.warned = slices.DeleteFunc(w.warned, func(name string) bool {
 			return !slices.Contains(names, name) && w.page.End(causeOfUnmatched(name))
 		})
+		w.compareWithWritten(names)
 		select {
 		case <-time.After(time.Second):
 		case <-ctx.Done():
@@ -110,12 +113,64 @@ func (w *unmatchedWatch) ask(ctx context.Context, names []string) []string {
 	// A topic that a rule has by its very name is not the one that another name was meant for.
 	candidates := slices.DeleteFunc(existing, func(topic string) bool { return w.matched[topic] })
 	for _, name := range names[:min(len(names), maxUnmatchedWarnings)] {
-		warn(w.page, w.log, causeOfUnmatched(name), warningOfUnmatched(name, candidates))
+		warning := warningOfUnmatched(name, candidates)
+		delete(w.waiting, name)
+		if warning.Level == telemetry.Info {
+			w.waiting[name] = warning // compareWithWritten shows it
+		} else {
+			warn(w.page, w.log, causeOfUnmatched(name), warning)
+		}
 		if !slices.Contains(w.warned, name) {
 			w.warned = append(w.warned, name)
 		}
 	}
 	return names
+}
+
+// compareWithWritten shows the warnings about the names that wait for their topics. That is a fault after all, if clients write
+// to a topic with a like name and no rule. names are those that are still unmatched.
+func (w *unmatchedWatch) compareWithWritten(names []string) {
+	maps.DeleteFunc(w.waiting, func(name string, _ telemetry.Warning) bool { return !slices.Contains(names, name) })
+	if len(w.waiting) == 0 {
+		return
+	}
+	written := w.writtenWithoutRule()
+	for name, warning := range w.waiting {
+		at := slices.IndexFunc(written, func(topic string) bool { return areAlike(name, topic) })
+		if at >= 0 {
+			warning = protectsNothing(name, "clients write to "+written[at]+", which has no rule; if that topic is meant, correct the rule")
+		}
+		warn(w.page, w.log, causeOfUnmatched(name), warning)
+	}
+}
+
+// writtenWithoutRule returns the topics that clients write to, and that no rule matches.
+func (w *unmatchedWatch) writtenWithoutRule() (topics []string) {
+	producers, _ := w.proxy.ProducerStates()
+	for _, p := range producers {
+		topics = append(topics, p.Topic)
+	}
+	slices.Sort(topics)
+	rules := w.proxy.RuleStates()
+	return slices.DeleteFunc(slices.Compact(topics), func(topic string) bool {
+		return slices.ContainsFunc(rules, func(r proxy.RuleState) bool { return match.Topics(r.Rule.Topics).Has(topic) })
+	})
+}
+
+var notLetters = regexp.MustCompile(`[^a-z]+`)
+
+// areAlike reports whether one name is a part of the other, as payments is of prod.payments. Only letters count.
+func areAlike(a, b string) bool {
+	a, b = notLetters.ReplaceAllString(strings.ToLower(a), ""), notLetters.ReplaceAllString(strings.ToLower(b), "")
+	return a != "" && b != "" && (strings.Contains(a, b) || strings.Contains(b, a))
+}
+
+func protectsNothing(name, remedy string) telemetry.Warning {
+	return telemetry.Warning{
+		What:   "a rule names a topic that Oncegate does not see, so it protects nothing there",
+		Remedy: remedy,
+		Detail: name,
+	}
 }
 
 var numbers = regexp.MustCompile(`[-_.]?[0-9]+`)
@@ -129,11 +184,7 @@ func warningOfUnmatched(name string, candidates []string) telemetry.Warning {
 	}
 	advice := match.Topics(name).AdviceIfUnmatched(slices.DeleteFunc(slices.Clone(candidates), isSibling))
 	if advice != match.Topics(name).AdviceIfUnmatched(nil) {
-		return telemetry.Warning{
-			What:   "a rule names a topic that Oncegate does not see, so it protects nothing there",
-			Remedy: advice,
-			Detail: name,
-		}
+		return protectsNothing(name, advice)
 	}
 	return telemetry.Warning{
 		What:   "a rule waits for its topic, and applies from the first message on",

@@ -35,4 +35,8 @@ func TestRuleThatWaitsForItsTopic(t *testing.T) {
 	checkWith(t, "IDEMPOTENCY_KEYS=orders-eu,orders-us,payments-3,refunds json:id enforce")
 	startProxy(t)
 	awaitPage(t, telemetry.Protected, 1, "a rule waits for its topic")
+
+	// It is one as soon as a client writes to such a topic without a rule.
+	produceForAudit(t, auditProducer(t, os.Getenv("LISTEN_ADDRESS")), "payments-2", kgo.Record{Value: []byte(`{"id":1}`)})
+	awaitPage(t, telemetry.NotProtected, 2, "clients write to payments-2")
 }

@@ -66,7 +66,7 @@ func (s *status) advise(one *sign) {
 			"If they are repeats, %s", r.Rule.DeadLetter, ifRepeats)
 	case r.Rule.DeadLetter != "":
 		one.remedy = fmt.Sprintf("they are kept in %s. Name what must be equal in a true repeat with compare=. Or, if the id is wrong, correct the rule: %s. "+
-			"After either change, a command under the rule puts back the messages that are missing", r.Rule.DeadLetter, findIDAdvice(one.Topic))
+			"Then put back the messages that are missing: with 'oncegate restore --conflicts' after the first change, or with its --by after the second", r.Rule.DeadLetter, findIDAdvice(one.Topic))
 	default:
 		one.remedy = fmt.Sprintf("if they are messages of their own, they are lost and must be sent again. Change enforce to observe now, or add dead-letter=TOPIC to keep further ones; then correct the rule: %s. "+
 			"If they are repeats, %s", findIDAdvice(one.Topic), ifRepeats)

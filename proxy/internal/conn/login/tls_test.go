@@ -89,6 +89,22 @@ func TestClientCertificates(t *testing.T) {
 	Eventually(t, "two handshakes have failed", func() bool { return r.Stats().BadFrames.Load() == 2 })
 }
 
+// A probe speaks HTTP. A client that closes after its hello has a problem, such as a certificate that it does not trust.
+func TestProbesAreNoClients(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	WritePair(t, dir, "tls")
+	r := Encrypted(t, dir, "")
+	r.Dial(t).Conn.Write([]byte("GET / HTTP/1.1\r\n\r\n"))
+	r.Logged(t, "ended during its TLS handshake")
+	Expect(t, "failed handshakes", r.Logs.FilterMessageSnippet("TLS handshake failed").Len(), 0)
+
+	conn := r.Dial(t).Conn
+	closes := func(tls.ConnectionState) error { return conn.Close() }
+	_ = tls.Client(conn, &tls.Config{InsecureSkipVerify: true, VerifyConnection: closes}).Handshake()
+	r.Logged(t, "TLS handshake failed")
+}
+
 // Connections that don't continue their handshake are limited in number, like others, and in
 // time. After that there is room again.
 func TestHandshakesThatDoNotGoOn(t *testing.T) {
