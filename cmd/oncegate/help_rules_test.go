@@ -45,7 +45,7 @@ func TestHelpForRules(t *testing.T) {
 		t.Fatalf("the manual names only %q", options)
 	}
 	for _, found := range options {
-		if !strings.Contains(help.String(), "\n  "+found[1]) {
+		if found[1] != "acks=" && !strings.Contains(help.String(), "\n  "+found[1]) { // that one is Kafka's
 			t.Errorf("the help lacks the option %s", found[1])
 		}
 	}
