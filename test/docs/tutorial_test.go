@@ -35,7 +35,7 @@ const tutorialBinary = "ONCEGATE_TUTORIAL_BINARY"
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	asReader(t, func(r *reader) {
-		r.follow(stepsOf(t, readPage(t, tutorial)))
+		r.follow(append(stepsOf(t, readPage(t, tutorial)), verdictAt("127.0.0.1:19191", "may_be_lost")))
 	})
 }
 
@@ -48,7 +48,7 @@ func asReader(t *testing.T, follow func(*reader)) {
 		follow(r)
 		return
 	}
-	for _, tool := range []string{"unshare", "ip", "kcat"} {
+	for _, tool := range []string{"unshare", "ip", "kcat", "curl"} {
 		kafka.RequireTools(t, kafka.Tool(tool))
 	}
 	if out, err := inNewNetwork("true").CombinedOutput(); err != nil {
@@ -93,6 +93,15 @@ type step struct {
 	where, command string
 	want           []string
 	varies         bool
+}
+
+// verdictAt is a step that checks the verdict of a status page.
+func verdictAt(address, level string) step {
+	return step{
+		where:   "the status page",
+		command: "curl -s http://" + address + `/api/state | grep -o '"verdict":{"level":"[a-z_]*"'`,
+		want:    []string{`"verdict":{"level":"` + level + `"`},
+	}
 }
 
 // continued joins the lines of one command.

@@ -24,7 +24,7 @@ func TestWholeExample(t *testing.T) {
 			t.Fatal(err)
 		}
 		broker, err := kfake.NewCluster(
-			kfake.NumBrokers(1), kfake.Ports(19093), kfake.SeedTopics(2, "payments", "payments-skipped"),
+			kfake.NumBrokers(1), kfake.Ports(19093), kfake.SeedTopics(1, "payments", "payments-skipped"),
 			kfake.TLS(ca.Server(t)), kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-512", "oncegate", "your-password"),
 		)
 		if err != nil {
@@ -37,7 +37,7 @@ func TestWholeExample(t *testing.T) {
 		for i := range steps {
 			steps[i].command = strings.ReplaceAll(steps[i].command, "kafka-1:9093,kafka-2:9093", broker.ListenAddrs()[0])
 		}
-		r.follow(append(steps, step{
+		r.follow(append(steps, verdictAt("127.0.0.1:9191", "may_be_lost"), step{
 			where:   "at the end",
 			command: "oncegate audit --topic payments --by json:payment_id+json:amount",
 			want:    []string{"topic payments: records: 3, …", "Nothing found."},

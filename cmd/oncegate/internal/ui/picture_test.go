@@ -47,28 +47,29 @@ func TestPicturesOfTheReadme(t *testing.T) {
 	address, page := beforeAddresses(t, []string{network.Addr()}, keyed.Rule{Topics: "payments", By: records.ByParts, Parts: "json:id"})
 	b.do(chromedp.Navigate(page))
 
-	producer := func(name, topic string) func(id int) {
+	// send runs a short job, which sends these ids.
+	send := func(name, topic string, ids ...int) {
 		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID(name), kgo.DefaultProduceTopic(topic), kgo.DisableIdempotentWrite())
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(client.Close)
-		return func(id int) {
+		defer client.Close()
+		for _, id := range ids {
 			record := kgo.KeyStringRecord(fmt.Sprint(id), fmt.Sprintf(`{"id": %d}`, id))
 			if err := client.ProduceSync(t.Context(), record).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
+			time.Sleep(10 * time.Millisecond)
 		}
 	}
-	pay, order := producer("checkout", "payments"), producer("shop", "orders")
 	end := time.Now().Add(100 * time.Second) // until the plots have something to show
-	for id := 0; time.Now().Before(end); id++ {
-		order(id)
-		pay(id)
-		if id%25 == 24 {
-			pay(id - 10)
+	for first := 0; time.Now().Before(end); first += 25 {
+		var ids []int
+		for i := range 25 {
+			ids = append(ids, first+i)
 		}
-		time.Sleep(20 * time.Millisecond)
+		send("shop", "orders", ids...)
+		send("checkout", "payments", append(ids, first)...)
 	}
 	b.until("all is well", `document.getElementById('health').innerText === 'Protected'`)
 	b.picture("light", "status.png")
