@@ -47,13 +47,13 @@ func TestPicturesOfTheReadme(t *testing.T) {
 	address, page := beforeAddresses(t, []string{network.Addr()}, keyed.Rule{Topics: "payments", By: records.ByParts, Parts: "json:id"})
 	b.do(chromedp.Navigate(page))
 
-	// send runs a short job, which sends these ids.
+	// send starts a producer, which sends these ids.
 	send := func(name, topic string, ids ...int) {
 		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID(name), kgo.DefaultProduceTopic(topic), kgo.DisableIdempotentWrite())
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer client.Close()
+		t.Cleanup(client.Close) // until then, the page shows it as connected
 		for _, id := range ids {
 			record := kgo.KeyStringRecord(fmt.Sprint(id), fmt.Sprintf(`{"id": %d}`, id))
 			if err := client.ProduceSync(t.Context(), record).FirstErr(); err != nil {
