@@ -8,6 +8,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 )
 
 // Read parses a Produce request. It becomes the current request, to which the methods in this file refer.
@@ -97,7 +98,26 @@ func (s *Pipeline) takeForWriter(p *step.Request) error {
 		}
 		s.stamping.FollowRules(p)
 	}
-	return s.stamping.Take(p)
+	if err := s.stamping.Take(p); err != nil {
+		return err
+	}
+	return s.awaitWriters(p)
+}
+
+// awaitWriters keeps a batch without a producer id from going past the parts that its partition's writer still has. It
+// would do so just after the broker has turned out to refuse stamps.
+func (s *Pipeline) awaitWriters(p *step.Request) error {
+	for i := 0; i < len(p.Batches) && !p.Acks0 && s.writers.IsUsed(); i++ {
+		part := &s.view.Partitions[i]
+		if p.Batches[i].Disposition != step.Untracked || part.Batch.ProducerID >= 0 {
+			continue
+		}
+		at := topics.Partition{Topic: s.client.Topics.Known(part.Topic, part.TopicID), Index: part.Index}
+		if err := s.writers.AwaitAnswers(s.writers.Find(at)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // needsWriter reports whether a batch of p is expected to go to the writer. It does not ask the brokers.

@@ -119,6 +119,18 @@ func TestOtherCodec(t *testing.T) {
 	})
 }
 
+// Oncegate stops stamping while its writer has a backlog. The later batches don't go past that.
+func TestTopicThatTakesNoStamps(t *testing.T) {
+	t.Parallel()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		s := through(b, habits{hasOldFormat: true})
+		p := s.producer()
+		p.stream(time.Second, 1)
+		Expect(t, "harm", p.finish(), harm{})
+		s.rig.SaidOnce(t, "takes no batches with a producer id", "message.format.version")
+	})
+}
+
 // The service refuses every batch. The producer gets its errors at once, and does not fall behind.
 func TestFinalErrorThatLasts(t *testing.T) {
 	t.Parallel()

@@ -41,6 +41,9 @@ type habits struct {
 	// src/v/kafka/server/handlers/produce.cc. The next batch is stored, and gets this error.
 	failsAfterNext int16
 
+	// Kafka before 4.0 answers UNSUPPORTED_FOR_MESSAGE_FORMAT to a producer id, if a topic has the format of 0.10.
+	hasOldFormat bool
+
 	// losesNext is no habit, but the fault against which the writer protects: the next batch is stored, and its
 	// connection breaks.
 	losesNext bool
@@ -187,7 +190,7 @@ func (s *service) refusalOf(p kmsg.ProduceRequestTopicPartition, leads bool) (co
 	switch {
 	case !leads || slices.Contains(s.denied, p.Partition) || slices.Contains(s.leaderless, p.Partition):
 		return wire.NotLeaderOrFollower
-	case s.onlyGzip && kgo.CompressionCodecType(h.Attributes&7) > kgo.CodecGzip:
+	case s.onlyGzip && kgo.CompressionCodecType(h.Attributes&7) > kgo.CodecGzip, s.hasOldFormat && h.ProducerID >= 0:
 		return unsupportedFormat
 	case s.refusesAll != wire.None:
 		return s.refusesAll
