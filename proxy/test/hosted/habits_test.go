@@ -123,8 +123,10 @@ func TestOtherCodec(t *testing.T) {
 func TestTopicThatTakesNoStamps(t *testing.T) {
 	t.Parallel()
 	InBubble(t, func(t *testing.T, b *Bubble) {
-		s := through(b, habits{hasOldFormat: true})
+		s := through(b, habits{})
 		p := s.producer()
+		p.stream(time.Second, 1) // franz-go has only one request in flight at first
+		s.change(func(h *habits) { h.hasOldFormat = true })
 		p.stream(time.Second, 1)
 		Expect(t, "harm", p.finish(), harm{})
 		s.rig.SaidOnce(t, "takes no batches with a producer id", "message.format.version")
