@@ -24,7 +24,12 @@ const BacklogAfter = 100 * time.Millisecond
 const minHiding = 8 << 10
 
 // mayHideClose reports whether so many requests are unread that a close may wait behind them.
-func (s *Session) mayHideClose() bool { return peer.Unread(s.socket) >= minHiding }
+func (s *Session) mayHideClose() bool {
+	s.mu.Lock()
+	isIdle := s.pending.size == 0 && !s.serving && s.position.routed.Load() >= s.reader.in.Received()
+	s.mu.Unlock()
+	return !isIdle && peer.Unread(s.socket) >= minHiding // idle connections are many, and need no system call
+}
 
 // hasBacklog reports whether the socket has had unread requests for BacklogAfter.
 func (o *outbox) hasBacklog(now int64) bool {
