@@ -109,6 +109,24 @@ func TestRetryBehindABacklog_Slow(t *testing.T) {
 	}
 }
 
+// The same among so many connections of one client id that no request looks at all of them.
+func TestRetryBehindABacklogInACrowd(t *testing.T) {
+	t.Parallel()
+	const crowd = 40
+	r, c, release := newBacklog(t, true, onSameMachine)
+	for range crowd {
+		r.Dial(t).WarmUp()
+	}
+	r.WatchSessions()
+	c.Conn.(*net.TCPConn).CloseWrite()
+	c.Conn.(*net.TCPConn).CloseRead()
+	c.Conn.Close()
+	Expect(t, "retry", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "a", 7)))[0].Code, 0)
+	close(release)
+	r.AwaitSessions(t, crowd+1)
+	Expect(t, "copies", strings.Count(r.Direct(t).Values(), "a"), 1)
+}
+
 // Two programs share a client id. One has a backlog, and keeps waiting. It gets its answers whole, and
 // the other one's equal message is a new one.
 func TestEqualMessageBesideABacklog(t *testing.T) {
