@@ -342,7 +342,7 @@ func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 		fmt.Fprintf(stdout, "No message has %s, so no conflict shows there. If the name is wrong, correct compare=.\n", printable.Text(strings.Join(r.Unseen, " or ")))
 	}
 	doubt(int64(r.Different-r.Undecided), "dead letters differ from the stored message with their id. If they are repeats with a change, such as a new time, all is well; otherwise --by %s is not their id", f.by)
-	doubt(int64(r.Outdated), "dead letters stay out, since the compacted topic may have newer values; compare them yourself"+f.asIfCompacted())
+	doubt(int64(r.Outdated), "dead letters stay out, since the compacted topic may have newer values; compare them yourself%s", f.asIfCompacted())
 	doubt(r.Deleted, "messages of %s were deleted by Kafka, and can't be put back", f.deadLetter)
 }
 
