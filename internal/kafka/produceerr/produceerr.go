@@ -80,9 +80,9 @@ func Of(resp Response) Meaning {
 	cause, beforeAppend := causeOf(resp.Code)
 	m := Meaning{Offset: -1, Cause: cause, Retry: retryOf(resp.Code)}
 	m.Taken = m.AboutSequences() && (resp.Resent || resp.Slot != Fresh)
-	// An error with an offset comes after the append. No offset proves the opposite: Redpanda gives −1 with every
-	// error, and other brokers leave the field unset. So only the code can show a refusal. NoTopic shows one only if the
-	// partition is really missing. Whoever finds it elsewhere must count the batch as in doubt.
+	// An error with an offset comes after the append. An error without one may do so, too: Redpanda gives −1 with
+	// every error, and other brokers leave the field unset. So only the code can show a refusal. NoTopic shows one only
+	// if the partition is really missing. If the partition turns out to exist, the caller must count the batch as in doubt.
 	appended := resp.Offset > 0
 	isRefusal := beforeAppend || (m.AboutSequences() && !m.Taken)
 	if isRefusal && !resp.Resent && !appended {

@@ -4,6 +4,7 @@
 package retries
 
 import (
+	"iter"
 	"sync"
 	"sync/atomic"
 
@@ -168,15 +169,22 @@ func (w *Watch) remove(at content) {
 	w.busy.Store(len(w.records) > 0)
 }
 
+// claimed yields the records whose receipts were claimed, each with its place.
+func claimed(claims []stamp.Claim) iter.Seq2[content, stamp.Place] {
+	return func(yield func(content, stamp.Place) bool) {
+		for _, c := range claims {
+			if c.Copy != nil && !yield(content{c.Copy.Place.Topic, c.Copy.Records[c.At].Sum}, c.Copy.Place) {
+				return
+			}
+		}
+	}
+}
+
 // NoteClaimed records that a retry has claimed these receipts. A further equal record is then a new message.
 func (w *Watch) NoteClaimed(claims []stamp.Claim) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, c := range claims {
-		if c.Copy == nil {
-			continue
-		}
-		at := content{c.Copy.Place.Topic, c.Copy.Records[c.At].Sum}
+	for at := range claimed(claims) {
 		if known, ok := w.records[at]; ok {
 			known.spent = true
 			w.records[at] = known
@@ -188,12 +196,8 @@ func (w *Watch) NoteClaimed(claims []stamp.Claim) {
 func (w *Watch) NoteRecognised(claims []stamp.Claim) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, c := range claims {
-		if c.Copy == nil {
-			continue
-		}
-		at := content{c.Copy.Place.Topic, c.Copy.Records[c.At].Sum}
-		if w.records[at].place == c.Copy.Place {
+	for at, place := range claimed(claims) {
+		if w.records[at].place == place {
 			w.remove(at)
 		}
 	}

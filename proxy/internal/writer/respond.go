@@ -242,7 +242,7 @@ func responseFor(a *core.Answer[*Part, wire.PartitionResponse]) wire.PartitionRe
 		if r.BaseOffset >= 0 {
 			r.BaseOffset += int64(a.Before)
 		}
-	case r.ErrorCode == wire.None: // a success with lowered acks, of which the filter must not take more than this
+	case r.ErrorCode == wire.None: // only the leader has a lowered batch, so the filter must not mark its ids as stored
 		r = step.Failure(wire.NotEnoughReplicasAfterAppend)
 	case a.Joined && len(a.Response.Invalid) > 0:
 		r = r.ForRecords(a.Before, a.Of.header.RecordCount)

@@ -70,18 +70,27 @@ func TestShutdownUnderABusyProducer(t *testing.T) {
 	}
 }
 
+// stopWithUnreadAnswer begins a shutdown while the answer to a request lies unread in its client's socket.
+func stopWithUnreadAnswer(t *testing.T, req kmsg.Request) (c *Client, began time.Time, wait func()) {
+	t.Helper()
+	r := NewRig(t, Patient)
+	c = r.Dial(t)
+	c.Send(req)
+	Eventually(t, "the answer has arrived", func() bool { return peer.Unread(c.Conn) > 0 })
+	s := r.TheSession(t)
+	began = time.Now()
+	wait = beginShutdown(r, t)
+	Eventually(t, "nothing is read any more", s.HalfClosing.Load)
+	return c, began, wait
+}
+
 // A producer has not read its last success when Oncegate stops, and writes first. A reset would make
 // it drop that success, and send the message again.
 func TestNoResetBeforeTheAnswersAreRead(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, Patient)
-	c, req := r.Dial(t), ProduceRequest(9, 1, Plain(0, "a", 7))
-	id := c.Send(req)
-	Eventually(t, "the answer has arrived", func() bool { return peer.Unread(c.Conn) > 0 })
-	s := r.TheSession(t)
-	began := time.Now()
-	wait := beginShutdown(r, t)
-	Eventually(t, "nothing is read any more", s.HalfClosing.Load)
+	req := ProduceRequest(9, 1, Plain(0, "a", 7))
+	c, began, wait := stopWithUnreadAnswer(t, req)
+	id := c.Next
 	for range 3 {
 		if err := c.SendQuietly(req); err != nil && time.Since(began) < relay.HalfCloseTimeout {
 			t.Fatal(err)
@@ -95,14 +104,9 @@ func TestNoResetBeforeTheAnswersAreRead(t *testing.T) {
 // all that it has read if it meets the end of the connection.
 func TestNoEndBeforeTheAnswersAreRead(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, Patient)
-	c, req := r.Dial(t), ProduceRequest(9, 1, Plain(0, "a", 7))
-	id := c.Send(req)
-	Eventually(t, "the answer has arrived", func() bool { return peer.Unread(c.Conn) > 0 })
-	s := r.TheSession(t)
-	began := time.Now()
-	wait := beginShutdown(r, t)
-	Eventually(t, "nothing is read any more", s.HalfClosing.Load)
+	req := ProduceRequest(9, 1, Plain(0, "a", 7))
+	c, began, wait := stopWithUnreadAnswer(t, req)
+	id := c.Next
 	time.Sleep(relay.HalfCloseTimeout * 3 / 2)
 	if end, ok := peer.Neighbour(c.Conn); ok && end.Closed && time.Since(began) < 4*relay.HalfCloseTimeout {
 		t.Error("the connection has ended before its answer was read")

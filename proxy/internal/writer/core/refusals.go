@@ -30,6 +30,7 @@ func (w *Writer[T, R]) refuseClaimed(b *batch[R]) {
 	w.answers[len(w.answers)-1].Lasts = lasts
 }
 
+// noteRefusal remembers the error for lasts, if the batch stands for only one of the client's parts.
 func (w *Writer[T, R]) noteRefusal(b *batch[R], parts int) {
 	if m := b.meaning(); parts == 1 && m.BelongsToBatch() && m.Cause != produceerr.Records {
 		w.refusedAlone = b.response.Code
@@ -122,7 +123,8 @@ func (w *Writer[T, R]) refuseStamp(b *batch[R]) {
 }
 
 // refuseJoined handles the refusal of the oldest batch, which only some of its parts may deserve. The parts that the
-// broker blames get the error, or those with a codec that it lacks. If it blames none, the batch is halved until the part to blame goes alone.
+// broker blames get the error, or those with a codec that it lacks. If it blames none, the batch is halved until the part to
+// blame goes alone.
 func (w *Writer[T, R]) refuseJoined(b *batch[R]) {
 	refused, parts := *b, w.parts.all()[:b.Parts]
 	codec := w.refusedCodec(b)
