@@ -2,12 +2,8 @@ package main
 
 import (
 	"io/fs"
-	"math"
 	"os"
-	"path"
 	"runtime/debug"
-	"strconv"
-	"strings"
 
 	"github.com/oncegate/oncegate/internal/config"
 )
@@ -35,36 +31,4 @@ func limitGarbage(idBytes int64) {
 	if idBytes > 2*maxGarbageForIDs && os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(int(max(10, 100*maxGarbageForIDs/idBytes)))
 	}
-}
-
-// containerMemory returns the smallest memory limit of the control groups that
-// this process is in, in bytes, or 0 if there is none. Control groups of version 2
-// are nested. A container usually sees its own group as the root.
-func containerMemory(root fs.FS) int64 {
-	smallest := int64(math.MaxInt64)
-	read := func(file string) {
-		text, err := fs.ReadFile(root, file)
-		if err != nil {
-			return
-		}
-		// "max" means no limit, and so does more memory than any machine has.
-		if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && n > 0 && n < 1<<50 {
-			smallest = min(smallest, n)
-		}
-	}
-	read("sys/fs/cgroup/memory/memory.limit_in_bytes") // version 1
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
-	for line := range strings.Lines(string(groups)) {
-		group, ok := strings.CutPrefix(strings.TrimSpace(line), "0::/")
-		if !ok {
-			continue
-		}
-		for dir := path.Join("sys/fs/cgroup", group); strings.HasPrefix(dir, "sys/fs/cgroup"); dir = path.Dir(dir) {
-			read(dir + "/memory.max")
-		}
-	}
-	if smallest == math.MaxInt64 {
-		return 0
-	}
-	return smallest
 }

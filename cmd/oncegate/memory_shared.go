@@ -3,10 +3,7 @@ package main
 import (
 	"context"
 	"io/fs"
-	"path"
 	"runtime/debug"
-	"strconv"
-	"strings"
 	"time"
 )
 
@@ -28,25 +25,4 @@ func leaveRoomForState(ctx context.Context, root fs.FS, limit int64) {
 		case <-tick.C:
 		}
 	}
-}
-
-// sharedMemory returns how many bytes of tmpfs are charged to this process's control group.
-func sharedMemory(root fs.FS) int64 {
-	files := []string{"sys/fs/cgroup/memory/memory.stat"} // version 1
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
-	for line := range strings.Lines(string(groups)) {
-		if group, ok := strings.CutPrefix(strings.TrimSpace(line), "0::/"); ok {
-			files = append(files, path.Join("sys/fs/cgroup", path.Clean("/"+group), "memory.stat"))
-		}
-	}
-	for _, file := range files {
-		text, _ := fs.ReadFile(root, file)
-		for line := range strings.Lines(string(text)) {
-			if number, ok := strings.CutPrefix(line, "shmem "); ok {
-				n, _ := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
-				return n
-			}
-		}
-	}
-	return 0
 }

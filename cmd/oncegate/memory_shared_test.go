@@ -33,6 +33,7 @@ func TestCollectorLeavesRoomForState(t *testing.T) {
 		{cgroup: "0::/\n", stat: "sys/fs/cgroup/memory.stat"},
 		{cgroup: "0::/pod/c\n", stat: "sys/fs/cgroup/pod/c/memory.stat"},
 		{cgroup: "4:memory:/x\n", stat: "sys/fs/cgroup/memory/memory.stat"},
+		{cgroup: "4:memory:/o.service\n", stat: "sys/fs/cgroup/memory/o.service/memory.stat"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			debug.SetMemoryLimit(math.MaxInt64)

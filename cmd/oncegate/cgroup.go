@@ -1,0 +1,81 @@
+package main
+
+import (
+	"io/fs"
+	"math"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// This file reads what the kernel's control groups say about memory.
+
+const (
+	groupsV2 = "sys/fs/cgroup"
+	groupsV1 = "sys/fs/cgroup/memory"
+)
+
+// containerMemory returns the smallest memory limit of the control groups that
+// this process is in, in bytes, or 0 if there is none. Groups are nested, and the
+// limit of each one above holds, too.
+func containerMemory(root fs.FS) int64 {
+	smallest := int64(math.MaxInt64)
+	note := func(limit int64) {
+		if limit > 0 && limit < 1<<50 { // more memory than any machine has means no limit
+			smallest = min(smallest, limit)
+		}
+	}
+	v1, v2 := ownGroups(root)
+	note(readNumber(root, v1+"/memory.limit_in_bytes", ""))
+	// This includes the groups above, also those that a container can't see.
+	note(readNumber(root, v1+"/memory.stat", "hierarchical_memory_limit "))
+	for dir := v2; strings.HasPrefix(dir, groupsV2); dir = path.Dir(dir) {
+		note(readNumber(root, dir+"/memory.max", ""))
+	}
+	if smallest == math.MaxInt64 {
+		return 0
+	}
+	return smallest
+}
+
+// sharedMemory returns how many bytes of tmpfs are charged to this process's control group.
+func sharedMemory(root fs.FS) int64 {
+	v1, v2 := ownGroups(root)
+	// Only one of the versions controls memory.
+	return max(readNumber(root, v1+"/memory.stat", "shmem "), readNumber(root, v2+"/memory.stat", "shmem "))
+}
+
+// ownGroups returns the folders of this process's control groups of version 1 and 2. They may not exist.
+func ownGroups(root fs.FS) (v1, v2 string) {
+	v1, v2 = groupsV1, groupsV2
+	lines, _ := fs.ReadFile(root, "proc/self/cgroup")
+	for line := range strings.Lines(string(lines)) {
+		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
+		controllers, group, _ := strings.Cut(line, ":")
+		switch {
+		case controllers == "":
+			v2 = path.Join(groupsV2, group)
+		case slices.Contains(strings.Split(controllers, ","), "memory"):
+			// A container is told the host's path of its group, but has that group mounted as the root.
+			dir := path.Join(groupsV1, group)
+			if _, err := fs.Stat(root, dir); err == nil {
+				v1 = dir
+			}
+		}
+	}
+	return v1, v2
+}
+
+// readNumber returns the number that follows prefix in the first line that begins with it. It returns 0
+// if there is no such file, line or number, as for the limit "max".
+func readNumber(root fs.FS, file, prefix string) int64 {
+	text, _ := fs.ReadFile(root, file)
+	for line := range strings.Lines(string(text)) {
+		if number, ok := strings.CutPrefix(line, prefix); ok {
+			n, _ := strconv.ParseInt(strings.TrimSpace(number), 10, 64)
+			return n
+		}
+	}
+	return 0
+}
