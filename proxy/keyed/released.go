@@ -162,7 +162,16 @@ func (kb *Batch) MeetsTombstone(k *Keys) bool          { return kb.in().HasDelet
 func (kb *Batch) ToWrite(raw []byte) ([]byte, error)   { return kb.in().ToWrite(raw) }
 func (kb *Batch) Offsets(k *Keys, whole int64) []int64 { return kb.in().Offsets(k.in(), whole) }
 func (kb *Batch) Unsettled(k *Keys) map[keys.Key]bool  { return kb.in().UnsettledIDs(k.in()) }
-func (kb *Batch) Abandon(k *Keys) int                  { return k.in().KeyStore().Abandon(kb.in()) }
+
+// Abandon frees the ids in a shared store, too. Its counterpart leaves them pending there, for later steps that
+// the released names lack.
+func (kb *Batch) Abandon(k *Keys) int {
+	if store := k.in().KeyStore(); !store.IsShared() {
+		return store.Abandon(kb.in())
+	}
+	k.Found(kb, nil, -1)
+	return len(kb.Verdict.Claim.Records())
+}
 
 func (kb *Batch) Filling(k *Keys, raw []byte) (some []byte, isJoined bool, err error) {
 	return kb.in().BatchForSlot(k.in(), raw)

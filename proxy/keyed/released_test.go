@@ -4,7 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/wait"
 )
 
 // The released names reach the table, and its results come back in the released fields.
@@ -27,4 +32,38 @@ func TestReleasedNames(t *testing.T) {
 	if v := k.Submit(second, nil); len(v.Write) != 1 || v.Write[0] != 0 {
 		t.Errorf("the records %v are written, want only the first", v.Write)
 	}
+}
+
+// Abandon frees the ids in a shared store, so that another Oncegate claims them for its own slot.
+func TestAbandonFreesSharedIDs(t *testing.T) {
+	addr := redis.Start(t).Addr
+	open := func() *Keys {
+		store, err := keystore.Open(keystore.Config{Addresses: []string{addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
+		if err != nil {
+			t.Fatal(err)
+		}
+		k, err := New(Config{Rules: []Rule{}, Window: time.Hour, Bytes: 1 << 20, Store: store})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(k.Close)
+		return k
+	}
+	claim := func(k *Keys, producer int64) *Batch {
+		kb := &Batch{Rule: &Rule{}, Records: []keys.Record{{Key: keys.Key{1}}}, Mine: keys.Slot{ProducerID: producer}}
+		if _, err := k.Claim(t.Context(), []*Batch{kb}); err != nil {
+			t.Fatal(err)
+		}
+		return kb
+	}
+	k, other := open(), open()
+	first := claim(k, 1)
+	first.Verdict = k.Submit(first, nil)
+	if !first.Claimed || claim(other, 2).Claimed {
+		t.Fatal("the id is not pending in the first slot")
+	}
+	if n := first.Abandon(k); n != 1 {
+		t.Errorf("%d ids are abandoned, want 1", n)
+	}
+	wait.Until(t, "the id is free", func() bool { return claim(other, 2).Claimed })
 }
