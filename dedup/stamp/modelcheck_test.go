@@ -2,10 +2,10 @@ package stamp
 
 import (
 	"flag"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/test/dice"
 	"github.com/oncegate/oncegate/test/model"
 	"github.com/oncegate/oncegate/test/tier"
 )
@@ -111,13 +111,14 @@ func TestLongStories_Slow(t *testing.T) {
 		limit = 1_000_000
 	}
 	programs := [][]string{{"a b", "b", "a"}, {"a a", "a", "a"}, {"a b c", "b c", "a b c"}, {"a b", "a b", "a b"}, {"k:1 k:2", "k:2", "k:1"}, {"a@1 b@2", "a@3", "b@1 a@2"}}
+	random := dice.New(t)
 	for n := range limit {
 		w := newWorld(programs[n%len(programs)]...)
-		w.faults, w.ends, w.boots, w.backs, w.sweeps, w.slow = rand.IntN(8), rand.IntN(6), rand.IntN(2), rand.IntN(3), rand.IntN(2), rand.IntN(2) == 0
-		w.atOnce = rand.IntN(2) == 0
+		w.faults, w.ends, w.boots, w.backs, w.sweeps, w.slow = random.Roll(8), random.Roll(6), random.Roll(2), random.Roll(3), random.Roll(2), random.Roll(2) == 0
+		w.atOnce = random.Roll(2) == 0
 		var story []string
 		for all := w.actions(); len(all) > 0; all = w.actions() {
-			a := all[rand.IntN(len(all))]
+			a := all[random.Roll(len(all))]
 			story = append(story, a.Name)
 			a.Do()
 			if fault := w.unpaid(); fault != "" {

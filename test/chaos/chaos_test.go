@@ -15,80 +15,63 @@ import (
 // twice, reordered or acknowledged with a wrong offset.
 func TestMatrix_Alone(t *testing.T) {
 	tier.SkipUnlessNamed(t)
-	w, b := begin(t, "chaos")
-	w.runMatrix(t, b, matrix())
+	begin(t).runCells(t, slice())
+}
+
+// Each fault strikes each target, when Kafka has stored a batch and nobody knows it yet. Oncegate is
+// killed at all other moments, too.
+func TestEveryFault_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	begin(t).runCells(t, slices.DeleteFunc(matrix(), func(c cell) bool {
+		return c.at != afterAppend && !c.killsOncegate() || slices.Contains(slice(), c)
+	}))
 }
 
 // Kafka gets no producer ids here, so it can't recognise a retry. Oncegate has to do it alone. The
 // cells are those in which an answer from Kafka gets lost.
 func TestWithoutIdempotence_Long(t *testing.T) {
 	tier.SkipUnlessNamed(t)
-	w, b := begin(t, "emulate", noIdempotence, "UPSTREAM_GIVE_UP=3s") // long enough to search a log twice
-	b.about = "Kafka gets no producer ids here, so Oncegate checks the sequences itself. Clients of Oncegate wait longer for an answer than the controls."
-	w.runMatrix(t, b, slices.DeleteFunc(matrix(), func(c cell) bool {
-		if *only != "" { // it may choose any cell
-			return false
-		}
-		return c.at != afterForwarding && c.at != afterAppend || c.target != oneBroker && (c.target != sidecar || c.kind != kill)
-	}))
+	w := begin(t, noIdempotence, "UPSTREAM_GIVE_UP=3s") // long enough to search a log twice
+	w.runCells(t, []cell{
+		{oneBroker, reset, afterAppend},
+		{oneBroker, halfOpen, afterForwarding},
+		{oneBroker, pause, afterForwarding},
+		{oneBroker, kill, afterAppend},
+		{sidecar, kill, afterAppend},
+	})
 }
 
-// runMatrix runs cells of the matrix, and writes their page. Without -full and -only, it runs a few.
-func (w *world) runMatrix(t *testing.T, b *book, cells []cell) {
-	b.all = len(cells)
+// runCells runs cells of the matrix, or else those that -only names.
+func (w *world) runCells(t *testing.T, cells []cell) {
+	if *only != "" {
+		cells = slices.DeleteFunc(matrix(), func(c cell) bool { return !regexp.MustCompile(*only).MatchString(c.String()) })
+	}
+	var sum totals
 	for _, c := range slices.Repeat(cells, *times) {
-		if !*full && *only == "" && !slices.Contains(slice(), c) || !regexp.MustCompile(*only).MatchString(c.String()) {
-			continue
-		}
 		t.Run(fmt.Sprintf("%v/%v/%v", c.target, c.kind, c.at), func(t *testing.T) {
 			o := w.runCell(t, c, franz)
-			b.add(c, o)
+			sum.add(o)
 			mustHold(t, o, func(v verdict) bool { return beyond(c, v.mode) != "" }, false)
 		})
 	}
-	b.finish()
+	sum.finish(t)
 }
 
-// Faults that don't fit into the matrix: leaders move, partitions are reassigned, brokers
-// restart, disks are full, and a random mix of all faults.
-func TestScenarios_Long(t *testing.T) {
-	tier.SkipUnlessNamed(t)
-	w, b := begin(t, "chaos-scenarios")
-	for _, s := range scenarios() {
-		if !*full && !s.quick && *only == "" || !regexp.MustCompile(*only).MatchString(s.name) {
-			continue
-		}
-		t.Run(s.name, func(t *testing.T) {
-			o := s.run(t, w, s.name)
-			b.addScenario(o)
-			mustHold(t, o, nil, s.mayLose)
-		})
-	}
-	b.finish()
-}
-
-// begin starts a world and a page for its results. The first run on the page has no
-// faults. settings are for Oncegate.
-func begin(t *testing.T, page string, settings ...string) (*world, *book) {
+// begin starts a world, and checks it in a run without faults. settings are for Oncegate.
+func begin(t *testing.T, settings ...string) *world {
 	t.Helper()
-	if *minutes > 0 || *recheck != "" {
-		t.Skip("not with -minutes or -recheck")
-	}
 	kafka.RequireTools(t, missing())
 	w := build(t, startKafka(t, clusterOptions()), settings...)
-	b := newBook(t, page)
-	for _, name := range []string{"warming up", noFault} { // the first run is slow, since the JVMs are still compiling
-		b.calm = w.runs(t, name, franz, nil, func(s *session) { s.awaitProgress(t.Context(), 200) })
+	var calm outcome
+	for _, name := range []string{"warming up", "no fault"} { // the first run is slow, since the JVMs are still compiling
+		calm = w.runs(t, name, franz, nil, func(s *session) { s.awaitProgress(t.Context(), 200) })
 	}
-	fmt.Println(b.calm)
-	for _, v := range b.calm.pairs {
+	fmt.Println(calm)
+	for _, v := range calm.pairs {
 		mustBeClean(t, v)
 	}
-	return w, b
+	return w
 }
-
-// noFault is the run in which nothing is broken.
-const noFault = "no fault"
 
 // mustHold fails unless a run shows what Oncegate promises. unpromised reports whether a
 // verdict may have duplicates. mayLose means that Kafka itself may lose records.
@@ -111,6 +94,11 @@ func mustHold(t *testing.T, o outcome, unpromised func(verdict) bool, mayLose bo
 // onlyDuplicated reports whether nothing but duplicates can be wrong.
 func onlyDuplicated(r *referee.Report) bool {
 	return r.Missing()+r.Reordered+r.WrongOffset+r.AnswersOutOfOrder+r.Corrupt+r.NeverSent == 0
+}
+
+// onlyBroken reports whether broken acknowledgements are the only fault.
+func onlyBroken(r *referee.Report) bool {
+	return r.TooMany()+r.Reordered+r.AnswersOutOfOrder+r.Corrupt+r.NeverSent == 0
 }
 
 // mustBeClean fails if the records that went through Oncegate are worse than promised.

@@ -185,36 +185,3 @@ func TestBrokenOutside(t *testing.T) {
 		}
 	}
 }
-
-// TestRecheck judges kept histories and logs again, without Kafka, and writes their pages.
-func TestRecheck(t *testing.T) {
-	if *recheck == "" {
-		t.Skip("-recheck names no folder")
-	}
-	kept := make(map[string]outcome)
-	dirs, err := filepath.Glob(filepath.Join(*recheck, "*", outcomeName))
-	if err != nil || len(dirs) == 0 {
-		t.Fatalf("no runs in %s (%v)", *recheck, err)
-	}
-	for _, path := range dirs {
-		o, err := load(filepath.Dir(path))
-		if err != nil {
-			t.Fatal(err)
-		}
-		kept[o.Name] = o
-	}
-	matrixPage, scenarioPage := newBook(t, "chaos"), newBook(t, "chaos-scenarios")
-	matrixPage.calm, scenarioPage.calm = kept[noFault], kept[noFault]
-	for _, c := range matrix() {
-		if o, ok := kept[c.String()]; ok {
-			matrixPage.add(c, o)
-			mustHold(t, o, func(v verdict) bool { return beyond(c, v.mode) != "" }, false)
-		}
-	}
-	for _, s := range scenarios() {
-		if o, ok := kept[s.name]; ok {
-			scenarioPage.addScenario(o)
-			mustHold(t, o, nil, s.mayLose)
-		}
-	}
-}

@@ -37,9 +37,6 @@ type pair struct {
 	control, lane lane
 }
 
-// javaRecords is the number of records that Java's program writes in about 20 seconds.
-const javaRecords = 4000
-
 // Controls send no producer id: with one, Kafka's own sequence check would prevent their
 // duplicates. The lanes without a producer id differ from their controls only in the gate.
 var franz = []pair{
@@ -48,10 +45,7 @@ var franz = []pair{
 	{crowd, lane{"plain-crowd", crowd, plainGate, false, 1, 0}, lane{"crowd", crowd, onceGate, false, 1, 0}},
 }
 
-var javas = []pair{
-	{"track, Java", lane{"java-plain-5", "java", plainGate, false, 5, javaRecords}, lane{"java-track", "java", onceGate, true, 5, javaRecords}},
-	{"stamp, Java", lane{"java-plain-1", "java", plainGate, false, 1, javaRecords}, lane{"java-stamp", "java", onceGate, false, 1, javaRecords}},
-}
+var javaPair = pair{"track, Java", lane{"java-plain-5", "java", plainGate, false, 5, 0}, lane{"java-track", "java", onceGate, true, 5, 0}}
 
 // run is a running lane.
 type run struct {

@@ -6,7 +6,14 @@
 // has a control, which writes at the same time through an Oncegate without deduplication.
 // The same fault strikes all of them at the same instant. Many messages are equal, and some
 // producers share a client id or live only for one message. If a control stored nothing
-// twice, the cell proves nothing, and the results say so.
+// twice, the cell proves nothing, and its line says so.
+//
+// "track" sends a producer id, and has up to five requests in flight. "stamp" sends none, and has one,
+// so that the client itself keeps the order. "crowd" is four producers without a producer id that share
+// a client id. Before a fault strikes, proxies hold a request of every producer at the chosen moment.
+//
+// The tests run only some of the cells, since the simulation has each fault at each moment. -only .
+// runs all, which takes 35 minutes.
 //
 // The tests run in their own network namespace, so that they can drop packets. For that,
 // the test binary starts itself again.
@@ -26,16 +33,11 @@ import (
 )
 
 var (
-	full      = flag.Bool("full", false, "run the whole matrix and all scenarios, which takes about 15 minutes, instead of a few")
-	results   = flag.String("results", "", "write the results as CSV files into this `folder`")
-	kills     = flag.Int("kills", 6, "how often Oncegate is killed at each moment")
-	times     = flag.Int("times", 1, "run the chosen cells this often, on the same cluster")
 	seed      = flag.Uint64("seed", 1, "seed of all random choices")
+	only      = flag.String("only", "", "run the cells of the matrix whose names match this `pattern`, instead of the test's own")
+	times     = flag.Int("times", 1, "run the chosen cells this often, on the same cluster")
 	histories = flag.String("histories", "", "keep the histories and logs of all runs in this `folder`")
-	only      = flag.String("only", "", "run only the cells and scenarios whose names match this `pattern`")
-	recheck   = flag.String("recheck", "", "judge the histories and logs in this `folder` again, without Kafka")
 	minutes   = flag.Int("minutes", 0, "run the soak test for this many `minutes`")
-	figures   = flag.String("figures", "", "write the soak's figures and plot to this `folder`")
 )
 
 // inside is the variable that is set if the binary runs in its own network namespace.

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/socket/faults"
@@ -85,6 +86,11 @@ type cell struct {
 	at     moment
 }
 
+// String returns a cell's name.
+func (c cell) String() string { return fmt.Sprintf("%v, %v, %v", c.target, c.kind, c.at) }
+
+func (c cell) killsOncegate() bool { return c.kind == kill && c.target == sidecar }
+
 // absent returns the reason why a kind of fault is impossible for a target, or "" if it is
 // possible.
 func absent(t target, k kind) string {
@@ -165,8 +171,8 @@ func (c cell) strikes() int {
 	switch {
 	case c.kind == cut || c.kind == reset:
 		return 20
-	case c.kind == kill && c.target == sidecar:
-		return *kills
+	case c.killsOncegate():
+		return 15
 	case c.kind == kill:
 		return 1
 	}

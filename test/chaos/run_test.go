@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -18,35 +17,19 @@ import (
 	"github.com/oncegate/oncegate/test/wait"
 )
 
-// outcome is the result of a run. It is saved in the same folder as the run's histories and
-// log. The verdicts are computed from these.
+// outcome is the result of a run.
 type outcome struct {
-	Name     string  `json:"name"`
-	Revision string  `json:"revision"` // of Oncegate
-	Strikes  int     `json:"strikes"`
-	Partial  int     `json:"partial"` // strikes for which not every lane had a request at the moment
-	Seconds  float64 `json:"seconds"`
-	Pairs    []names `json:"pairs"`
-	// Unread holds for each lane how many successes its side has received, and it has not read.
-	Unread map[string]int64 `json:"unread"`
-	// Losing is the time in which Kafka acknowledged records that it then lost, or nil.
-	Losing *span `json:"losing,omitempty"`
-
-	pairs []verdict
-}
-
-// names holds the names of a pair.
-type names struct {
-	Mode    string `json:"mode"`
-	Control string `json:"control"`
-	Lane    string `json:"lane"`
+	name    string
+	strikes int
+	partial int // strikes for which not every lane had a request at the moment
+	pairs   []verdict
 }
 
 // verdict holds the reports on a lane's records and on its control's.
 type verdict struct {
 	mode             string
 	control, through *referee.Report
-	unread           int64 // see outcome.Unread
+	unread           int64 // successes that the lane's side has received, and that it has not read
 	brokenOtherwise  int   // broken acknowledgements that were given while Kafka was not losing records
 }
 
@@ -70,52 +53,11 @@ type session struct {
 
 	hold             time.Duration // how long requests are held before a strike
 	strikes, partial int
-	losing           *span
+	losing           *span // the time in which Kafka acknowledged records that it then lost, or nil
 }
 
 // span is a period of time.
-type span struct {
-	From time.Time `json:"from"`
-	To   time.Time `json:"to"`
-}
-
-const outcomeName = "outcome.json"
-
-// save writes an outcome into a run's folder.
-func (o *outcome) save(dir string) error {
-	text, err := json.MarshalIndent(o, "", "  ")
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(dir, outcomeName), text, 0o644)
-}
-
-// load reads an outcome that save wrote, and judges the run.
-func load(dir string) (o outcome, err error) {
-	text, err := os.ReadFile(filepath.Join(dir, outcomeName))
-	if err != nil {
-		return o, err
-	}
-	if err := json.Unmarshal(text, &o); err != nil {
-		return o, fmt.Errorf("%s: %w", dir, err)
-	}
-	for _, p := range o.Pairs {
-		v := verdict{mode: p.Mode, unread: o.Unread[p.Lane]}
-		if v.control, err = judge(dir, p.Control); err != nil {
-			return o, err
-		}
-		if v.through, err = judge(dir, p.Lane); err != nil {
-			return o, err
-		}
-		if o.Losing != nil {
-			if v.brokenOtherwise, err = brokenOutside(dir, p.Lane, *o.Losing); err != nil {
-				return o, err
-			}
-		}
-		o.pairs = append(o.pairs, v)
-	}
-	return o, nil
-}
+type span struct{ From, To time.Time }
 
 var topics atomic.Int64
 
@@ -123,8 +65,8 @@ var topics atomic.Int64
 // them.
 func (w *world) runs(t *testing.T, name string, pairs []pair, configs map[string]string, disturb func(*session)) outcome {
 	t.Helper()
-	began := time.Now()
 	s := &session{world: w, t: t, topic: fmt.Sprintf("chaos-%d", topics.Add(1)), random: rand.New(rand.NewPCG(*seed+w.ran[name], hash(name)))}
+	t.Logf("%s: -seed %d", name, *seed+w.ran[name])
 	w.ran[name]++
 	w.cluster.CreateTopic(t, s.topic, partitions, configs)
 	dir := folder(t, name)
@@ -148,19 +90,31 @@ func (w *world) runs(t *testing.T, name string, pairs []pair, configs map[string
 	if err := os.WriteFile(filepath.Join(dir, "oncegate.log"), []byte(w.gates[onceGate].Log(t)[logged:]), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	o := outcome{Name: name, Revision: revision(), Strikes: s.strikes, Partial: s.partial, Seconds: time.Since(began).Round(100 * time.Millisecond).Seconds(), Losing: s.losing, Unread: w.unread(s.lanes)}
-	for _, p := range pairs {
-		o.Pairs = append(o.Pairs, names{p.mode, p.control.name, p.lane.name})
-	}
-	if err := o.save(dir); err != nil {
-		t.Fatal(err)
-	}
+	unread := w.unread(s.lanes)
 	w.awaitNoClients(t)
-	o, err := load(dir)
-	if err != nil {
-		t.Fatal(err)
+	o := outcome{name: name, strikes: s.strikes, partial: s.partial}
+	for _, p := range pairs {
+		v, err := s.verdictOf(dir, p)
+		if err != nil {
+			t.Fatal(err)
+		}
+		v.unread = unread[p.lane.name]
+		o.pairs = append(o.pairs, v)
 	}
 	return o
+}
+
+// verdictOf judges a pair by the files in a run's folder.
+func (s *session) verdictOf(dir string, p pair) (v verdict, err error) {
+	v.mode = p.mode
+	if v.control, err = judge(dir, p.control.name); err != nil {
+		return v, err
+	}
+	if v.through, err = judge(dir, p.lane.name); err != nil || s.losing == nil {
+		return v, err
+	}
+	v.brokenOtherwise, err = brokenOutside(dir, p.lane.name, *s.losing)
+	return v, err
 }
 
 // work starts the producers, calls disturb while they write, and waits for them.

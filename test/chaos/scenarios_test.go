@@ -1,79 +1,40 @@
 package chaos
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
 	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
-// scenario is a run that doesn't fit into the matrix.
-type scenario struct {
-	name    string
-	quick   bool // runs without -full, too
-	mayLose bool // Kafka itself loses acknowledged records
-	run     func(t *testing.T, w *world, name string) outcome
-}
-
-// lostAck causes duplicates if nothing prevents them. It accompanies faults that lose no
-// answers themselves.
-var lostAck = cell{oneBroker, cut, afterAppend}
-
-func scenarios() []scenario {
-	return []scenario{
-		{"random faults", true, false, randomFaults(franz, 6, 60)},
-		{"the network is seconds late", false, false, disturbed(franz, late)},
-		{"leaders move", false, false, disturbed(franz, moveLeaders)},
-		{"partitions are reassigned", false, false, disturbed(franz, reassign)},
-		{"brokers are restarted one after the other", false, false, disturbed(franz, rollingRestart)},
-		{"a broker's disk is full", false, false, diskFull},
-		{"unclean leader election", false, true, uncleanElection},
-		{"random faults, Java", false, false, randomFaults(javas, 20, 20)},
+// Faults that don't fit into the matrix.
+func TestScenarios_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	kafka.RequireTools(t, missing())
+	for _, s := range []struct {
+		name    string
+		run     func(t *testing.T, name string) outcome
+		mayLose bool // Kafka itself loses acknowledged records
+	}{
+		{"the network is seconds late", lateNetwork, false},
+		{"a broker's disk is full", diskFull, false},
+		{"unclean leader election", uncleanElection, true},
+	} {
+		t.Run(s.name, func(t *testing.T) {
+			o := s.run(t, s.name)
+			fmt.Println(o)
+			mustHold(t, o, nil, s.mayLose)
+		})
 	}
 }
 
-func disturbed(pairs []pair, disturb func(*session)) func(*testing.T, *world, string) outcome {
-	return func(t *testing.T, w *world, name string) outcome { return w.runs(t, name, pairs, nil, disturb) }
-}
-
-// randomFaults draws cells of the matrix from the seed, and prints each.
-func randomFaults(pairs []pair, few, many int) func(*testing.T, *world, string) outcome {
-	return disturbed(pairs, func(s *session) {
-		n := few
-		if *full {
-			n = many
-		}
-		for range n {
-			c := s.draw()
-			fmt.Printf("    %v\n", c)
-			s.strikeAt(c, int32(s.random.IntN(partitions)))
-			time.Sleep(time.Duration(s.random.IntN(300)) * time.Millisecond)
-		}
-	})
-}
-
-// draw returns a random cell for which Oncegate promises to prevent duplicates. Killed
-// brokers are rare, since they take long.
-func (s *session) draw() cell {
-	all := slices.DeleteFunc(matrix(), func(c cell) bool {
-		return slices.ContainsFunc(franz, func(p pair) bool { return beyond(c, p.mode) != "" })
-	})
-	for {
-		c := all[s.random.IntN(len(all))]
-		if c.kind != kill || c.target == sidecar || s.random.IntN(4) == 0 {
-			return c
-		}
-	}
-}
+func lateNetwork(t *testing.T, name string) outcome { return begin(t).runs(t, name, franz, nil, late) }
 
 // late delays requests and answers until the clients have given up, sent again, and gone on
 // for a while. It doesn't delay answers that the client's side has acknowledged: see beyond.
@@ -87,60 +48,8 @@ func late(s *session) {
 	}
 }
 
-func moveLeaders(s *session) {
-	for range 4 {
-		for p := range int32(partitions) {
-			s.strikeAt(lostAck, p)
-			s.cluster.MoveLeader(s.t, s.topic, p)
-			s.strikes++
-		}
-	}
-}
-
-// reassign moves every partition's replicas around the brokers.
-func reassign(s *session) {
-	for _, to := range [][]int32{{1, 2}, {2, 3}, {3, 1}, {1, 2, 3}} {
-		s.strikeAt(lostAck, 0)
-		var change kadm.AlterPartitionAssignmentsReq
-		for p := range int32(partitions) {
-			change.Assign(s.topic, p, to)
-		}
-		ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
-		r, err := s.cluster.Admin().AlterPartitionAssignments(ctx, change)
-		if err == nil {
-			err = r.Error()
-		}
-		if err != nil {
-			s.t.Errorf("reassigning to %v: %v", to, err)
-		}
-		s.strikes++
-		for moving := true; moving && ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
-			var all kadm.TopicsSet
-			all.Add(s.topic, 0, 1, 2)
-			left, err := s.cluster.Admin().ListPartitionReassignments(ctx, all)
-			moving = err != nil || len(left) > 0
-		}
-		cancel()
-		s.cluster.AwaitInSync(s.t, s.topic)
-	}
-}
-
-func rollingRestart(s *session) {
-	for i, b := range s.cluster.Brokers() {
-		s.strikeAt(lostAck, int32(i%partitions))
-		if err := b.Stop(); err != nil {
-			s.t.Error(err)
-		}
-		s.strikes++
-		if err := b.Start(); err != nil {
-			s.t.Error(err)
-		}
-		s.balance(s.t, s.topic)
-	}
-}
-
 // diskFull fills the small file system of one broker, which then shuts down.
-func diskFull(t *testing.T, _ *world, name string) outcome {
+func diskFull(t *testing.T, name string) outcome {
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=96m"); err != nil {
 		t.Fatalf("mounting a small file system: %v", err)
@@ -197,7 +106,7 @@ func fill(t *testing.T, dir string) string {
 
 // uncleanElection makes a broker the leader that was not in sync. Records are lost if only
 // the previous leader had stored them.
-func uncleanElection(t *testing.T, _ *world, name string) outcome {
+func uncleanElection(t *testing.T, name string) outcome {
 	options := clusterOptions()
 	options.Controllers = 1 // so that the quorum survives when brokers are killed
 	w := build(t, startKafka(t, options))
@@ -239,6 +148,3 @@ func (s *session) awaitLeader(id int32) {
 		}
 	}
 }
-
-// String returns a cell's name.
-func (c cell) String() string { return fmt.Sprintf("%v, %v, %v", c.target, c.kind, c.at) }

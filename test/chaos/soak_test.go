@@ -1,11 +1,11 @@
 package chaos
 
 import (
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -13,19 +13,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/test/figures"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/sheet"
 )
 
 // sample holds what Oncegate's process uses at one moment.
 type sample struct {
-	Seconds    float64 `json:"seconds"`
-	RSS        int64   `json:"rss_bytes"`
-	Goroutines int     `json:"goroutines"`
-	Files      int     `json:"open_files"`
-	Journal    int64   `json:"journal_bytes"`
+	RSS        int64
+	Goroutines int
+	Files      int
+	Journal    int64
 }
 
 const (
@@ -46,7 +44,7 @@ func TestSoak(t *testing.T) {
 	kafka.RequireTools(t, missing())
 	w := build(t, startKafka(t, clusterOptions()), append(keySettings, "IN_DOUBT_TTL="+soakTTL.String())...)
 	keys := w.prepareKeys(t)
-	mixed := append(franz, javas[0])
+	mixed := append(franz, javaPair)
 	length := time.Duration(*minutes) * time.Minute
 	// Java's program needs the number of records in advance. It writes about 160 a second.
 	last := &mixed[len(mixed)-1]
@@ -63,8 +61,8 @@ func TestSoak(t *testing.T) {
 			for ticks := time.NewTicker(sampleEvery); ; {
 				select {
 				case <-ticks.C:
-					all = append(all, measure(w.gates[onceGate], w.state, time.Since(began)))
-					sharing = append(sharing, measure(keys.sharer, keys.state, time.Since(began)))
+					all = append(all, measure(w.gates[onceGate], w.state))
+					sharing = append(sharing, measure(keys.sharer, keys.state))
 				case <-stop:
 					return
 				}
@@ -74,7 +72,7 @@ func TestSoak(t *testing.T) {
 			if round%4 == 1 {
 				keys.stumble(t)
 			}
-			if c := s.draw(); c.kind != kill || c.target != sidecar {
+			if c := s.draw(); !c.killsOncegate() {
 				s.strikeAt(c, int32(s.random.IntN(partitions)))
 			}
 			time.Sleep(time.Duration(1+s.random.IntN(4)) * time.Second)
@@ -97,21 +95,19 @@ func TestSoak(t *testing.T) {
 			wrong = append(wrong, v.mode+": the control stored nothing twice")
 		}
 	}
-	report := soakSheet(o, keys, all, sharing, wrong)
-	fmt.Println(report)
-	if *figures != "" {
-		if err := keepFigures(*figures, report, all); err != nil {
-			t.Error(err)
-		}
-	}
+	var sum totals
+	sum.add(o)
+	sum.finish(t)
+	figures.Printf("after %v: %s", length, describe(all))
+	t.Logf("with a shared store: %s", describe(sharing))
 	for _, w := range wrong {
 		t.Error(w)
 	}
 }
 
 // measure samples an Oncegate. state is its STATE_DIR.
-func measure(g *gate.Gate, state string, at time.Duration) sample {
-	s := sample{Seconds: at.Round(time.Millisecond).Seconds()}
+func measure(g *gate.Gate, state string) sample {
+	var s sample
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", g.PID()))
 	for line := range strings.Lines(string(status)) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "VmRSS:" {
@@ -142,10 +138,10 @@ type figure struct {
 }
 
 var soakFigures = []figure{
-	{"resident memory, MiB", func(s sample) float64 { return float64(s.RSS) / (1 << 20) }, 2},
+	{"MiB of memory", func(s sample) float64 { return float64(s.RSS) / (1 << 20) }, 2},
 	{"goroutines", func(s sample) float64 { return float64(s.Goroutines) }, 4},
 	{"open files", func(s sample) float64 { return float64(s.Files) }, 4},
-	{"journal, MiB", func(s sample) float64 { return float64(s.Journal) / (1 << 20) }, 0.5},
+	{"MiB of journal", func(s sample) float64 { return float64(s.Journal) / (1 << 20) }, 0.5},
 }
 
 // mean returns a figure's mean over a part of the soak. from and to are tenths of its
@@ -179,48 +175,25 @@ func growing(all []sample) (wrong []string) {
 	return wrong
 }
 
-func soakSheet(o outcome, keys *soakKeys, all, sharing []sample, wrong []string) *sheet.Sheet {
-	notes := fmt.Sprintf("Written by `make soak MINUTES=%d` (seed %d): Apache Kafka %s, 3 brokers; franz-go %s with and without a producer id, a crowd of short-lived producers with equal messages, and Kafka's Java client through Oncegate %s, each beside a control without deduplication; %d faults, one every few seconds, drawn from the matrix of chaos.csv (Oncegate's process is paused but never killed, since that would hide a leak); `IN_DOUBT_TTL=%v`, since memory and journal grow for as long as Oncegate remembers unacknowledged batches.\n%s\n",
-		*minutes, *seed, kafka.V44, franzVersion(), o.Revision, o.Strikes, soakTTL, soakVerdict(wrong))
-	notes += fmt.Sprintf("Messages with ids are sent twice, to different partitions; their order and offsets are not checked. A second Oncegate keeps its keys in %s, which was killed or frozen %d times.\n", redis.Chosen(), keys.stumbles)
-	describe := func(prefix string, all []sample) {
-		for _, f := range soakFigures {
-			notes += fmt.Sprintf("%s%s: %.1f in the first tenth, %.1f in tenths 5 to 7, %.1f in tenths 8 to 10\n", prefix, f.name, f.mean(all, 0, 1), f.mean(all, 4, 7), f.mean(all, 7, 10))
-		}
+// describe returns the means of the last three tenths, and of the three before them.
+func describe(all []sample) string {
+	var parts []string
+	for _, f := range soakFigures {
+		parts = append(parts, fmt.Sprintf("%s %.1f (before: %.1f)", f.name, f.mean(all, 7, 10), f.mean(all, 4, 7)))
 	}
-	describe("", all)
-	describe("with a shared store, ", sharing)
-	rows := sheet.New(notes, "client", "records", "acknowledged", "control's duplicates", "lost", "duplicated", "unread successes", "reordered", "wrong offsets")
-	for _, v := range o.pairs {
-		r := v.through
-		rows.Add(v.mode, r.Sent, r.Acked, v.control.TooMany(), r.Missing(), r.TooMany(), v.unread, r.Reordered, r.WrongOffset)
-	}
-	for _, l := range keys.lanes {
-		rows.Add(l.name, l.sent.Load(), l.acked.Load(), keys.control.twice, l.lost, l.twice, "", "", "")
-	}
-	return rows
+	return strings.Join(parts, ", ")
 }
 
-func soakVerdict(wrong []string) string {
-	if len(wrong) > 0 {
-		return "Failed:\n- " + strings.Join(wrong, "\n- ")
-	}
-	return "Passed: every record was acknowledged, and is stored once, in order, at the acknowledged offset, while the controls stored records twice. The one exception is for clients without a producer id: if a success has reached the client's side and the client gives up without reading it, the retry is stored again. The table counts these unread successes. No figure keeps growing: in the last three tenths, none is above 1.15 times the three tenths before."
-}
-
-func keepFigures(dir string, report *sheet.Sheet, all []sample) error {
-	if err := report.Write(filepath.Join(dir, "soak.csv")); err != nil {
-		return err
-	}
-	var lines strings.Builder
-	out := json.NewEncoder(&lines)
-	for _, s := range all {
-		if err := out.Encode(s); err != nil {
-			return err
+// draw returns a random cell for which Oncegate promises to prevent duplicates. Killed
+// brokers are rare, since they take long.
+func (s *session) draw() cell {
+	all := slices.DeleteFunc(matrix(), func(c cell) bool {
+		return slices.ContainsFunc(franz, func(p pair) bool { return beyond(c, p.mode) != "" })
+	})
+	for {
+		c := all[s.random.IntN(len(all))]
+		if c.kind != kill || c.killsOncegate() || s.random.IntN(4) == 0 {
+			return c
 		}
 	}
-	if err := os.WriteFile(filepath.Join(dir, "soak.jsonl"), []byte(lines.String()), 0o644); err != nil {
-		return err
-	}
-	return plotSoak(filepath.Join(dir, "soak.png"), all)
 }

@@ -14,9 +14,6 @@ import (
 // write, like a short program that logs something. Kafka stores everything that it can read
 // from the closed connection. Oncegate must do the same.
 func TestUnansweredAreStored(t *testing.T) {
-	if *minutes > 0 || *recheck != "" {
-		t.Skip("not with -minutes or -recheck")
-	}
 	kafka.RequireTools(t, missing())
 	c := startKafka(t, kafka.Options{Version: kafka.V44, Brokers: 1})
 	g := startGate(t, c.Bootstrap(), "127.0.0.1")

@@ -9,11 +9,6 @@ func (w *world) unread(lanes []*run) map[string]int64 {
 	return all
 }
 
-// notPromised reports whether a cell has duplicates that the promise allows, and no other fault.
-func (v verdict) notPromised(c cell) bool {
-	return !v.ok() && (v.keepsPromise() || beyond(c, v.mode) != "" && onlyDuplicated(v.through))
-}
-
 // keepsPromise is like ok. But without a producer id, it allows one duplicate for each unread success.
 func (v verdict) keepsPromise() bool {
 	r := v.through

@@ -36,7 +36,6 @@ type cell struct {
 	report   *referee.Report
 	faults   int             // between client and Oncegate
 	arrived  kafka.Successes // at the side of a client without idempotence, if Oncegate is killed
-	consumed bool            // whether the library's consumer read exactly what the log holds
 	answered atomic.Int64
 	mu       sync.Mutex
 	trouble  string // the library's first error
@@ -66,8 +65,8 @@ const (
 	consumeLimit = 30 * time.Second
 )
 
-// run runs a cell with its own Oncegate. A control runs without one. b may be nil.
-func (w *world) run(t *testing.T, b *book, c *cell) {
+// run runs a cell with its own Oncegate. A control runs without one.
+func (w *world) run(t *testing.T, c *cell) {
 	g := <-w.gates
 	defer func() { w.gates <- g }()
 	topic := fmt.Sprintf("cell-%d", time.Now().UnixNano())
@@ -126,9 +125,7 @@ func (w *world) run(t *testing.T, b *book, c *cell) {
 	if c.strike != controlOfAll {
 		c.consume(t, g.Bootstrap(), topic, log)
 	}
-	if b != nil {
-		b.note(t, w.cluster.Version(), c)
-	}
+	w.sum.add(c)
 }
 
 // produce lets the library send all records, and calls disturb in the middle. Without
@@ -299,8 +296,7 @@ func (c *cell) check(t *testing.T, history *referee.History, log []audit.Entry) 
 	if r.Missing()+max(0, r.TooMany()-max(0, unread))+r.WrongOffset+r.Corrupt+r.NeverSent+reordered > 0 {
 		t.Errorf("not every record is stored once, in order, at the acknowledged offset:\n%v", r)
 	}
-	// A library may give up while a partition has no leader. Then its program gets an
-	// error, and the table shows it.
+	// A library may give up while a partition has no leader. Then its program gets an error.
 	if r.Acked+r.Failed != records || r.Failed > 0 && c.strike != brokerKill {
 		t.Errorf("%d of %d records are acknowledged: %s\n%v", r.Acked, records, c.trouble, r)
 	}
@@ -335,9 +331,7 @@ func (c *cell) consume(t *testing.T, bootstrap, topic string, log []audit.Entry)
 	if wrong == "" && n != len(log) {
 		wrong = fmt.Sprintf("%d of %d records were read", n, len(log))
 	}
-	c.consumed = wrong == ""
 	if wrong != "" {
 		t.Errorf("consuming: %s", wrong)
-		c.complain("consuming: " + wrong)
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // Java39 is the last version of Apache's client before 4.0. Unlike later ones, it never goes back
 // to its bootstrap server.
-var Java39 = Library{Name: "java-3.9", About: Java.About, folder: Java.folder, tools: Java.tools, install: maven("3.9.1"), run: java, Default: true}
+var Java39 = Library{Name: "java-3.9", folder: Java.folder, tools: Java.tools, install: maven("3.9.1"), run: java}
 
 // Untuned is a program that sets nothing but the bootstrap server, and what its library can't work
 // without. The programs of Java, librdkafka, sarama, kafka-go, franz-go and kafkajs have two such

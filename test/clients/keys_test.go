@@ -16,7 +16,7 @@ import (
 // and each message is stored once.
 func TestKeys(t *testing.T) {
 	kafka.Require(t)
-	libraries, _, codecs := chosen()
+	libraries, codecs := chosen(t)
 	w := &world{cluster: kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 1})}
 	plan := w.breakFar(t, lost)
 	g := gate.Start(t, binary, w.cluster.FaultyBootstrap(), "127.0.0.1", "IDEMPOTENCY_KEYS=keyed-* content enforce", "IDEMPOTENCY_WINDOW=1h")
@@ -27,7 +27,6 @@ func TestKeys(t *testing.T) {
 		for n, c := range cells(lostAcks, libraries, []bool{false, true}, codecs) {
 			t.Run(c.name(), func(t *testing.T) {
 				t.Parallel()
-				kafka.RequireTools(t, c.library.Missing())
 				if stored := w.runTwice(t, g, c, fmt.Sprint("keyed-", n)); stored != records {
 					t.Errorf("%d records are stored, want %d", stored, records)
 				}
@@ -59,9 +58,6 @@ func (w *world) runTwice(t *testing.T, g *gate.Gate, c *cell, topic string) (sto
 // sendEvery sends every nth record. Each must get a success.
 func sendEvery(t *testing.T, nth int64, l Library, j Job) {
 	t.Helper()
-	if _, err := l.Installed(); err != nil { // the first time, this can take longer than produceLimit
-		t.Fatal(err)
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), produceLimit)
 	defer cancel()
 	var acked atomic.Int64

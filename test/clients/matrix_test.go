@@ -4,10 +4,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/socket/faults"
+	"github.com/oncegate/oncegate/test/figures"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
@@ -41,79 +43,79 @@ const (
 type world struct {
 	cluster *kafka.Cluster
 	gates   chan *gate.Gate
+	sum     *totals
 }
 
 // atOnce is how many cells run at the same time.
 const atOnce = 4
 
-// Each library runs with and without idempotence, and with every codec. Acknowledgements get
-// lost on both hops, Oncegate is killed, or a broker is killed. Each record must be stored
-// once, at the offset that the library got. And the library's consumer must read the same
-// records through Oncegate.
+// Each library runs with and without idempotence. Acknowledgements get lost on both hops, with every
+// codec. Oncegate is killed or stopped, or a broker is killed. Each record must be stored once, at the
+// offset that the library got. And the library's consumer must read the same records through Oncegate.
+//
+// Every fourth record is equal to others. After an orderly restart, unlike after a kill, no library may drop a success.
 func TestMatrix_Alone(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	kafka.Require(t)
-	libraries, versions, codecs := chosen()
-	book := openBook(t)
-	libraries = slices.DeleteFunc(slices.Clone(libraries), func(l Library) bool {
-		err := l.Missing()
-		if err == nil {
-			book.versions[l.Name], err = l.Version(t.Context())
-		} else if !*full {
-			kafka.RequireTools(t, err)
-		}
-		if err != nil {
-			t.Errorf("%s is not available: %v", l.Name, err)
-		}
-		return err != nil
-	})
+	libraries, codecs := chosen(t)
+	var sum totals
 	// on plays strikes on a cluster of their own.
 	on := func(name string, o kafka.Options, libraries []Library, strikes ...string) {
-		strikes = slices.DeleteFunc(strikes, func(s string) bool { return *onlyStrike != "" && *onlyStrike != s })
-		if len(strikes) == 0 || len(libraries) == 0 {
-			return
-		}
 		t.Run(name, func(t *testing.T) {
-			w := &world{cluster: kafka.Start(t, o)}
+			w := &world{cluster: kafka.Start(t, o), sum: &sum}
 			for _, strike := range strikes {
-				w.play(t, book, strike, libraries, codecs)
+				w.play(t, strike, libraries, codecs)
 			}
 		})
 	}
-	for _, v := range versions {
-		on(v, kafka.Options{Version: v, Brokers: 3}, libraries, controlOfAll, lostAcks, sidecarKill, brokerKill, emulated)
-		if *full {
-			on(v+"-SASL", secured.Faulty(v, 3), loggedIn(libraries), ownLogin)
-		}
-	}
-}
-
-// Oncegate gets SIGTERM while acknowledgements are on their way, and starts again. Unlike after a kill, no library may drop a
-// success. Without -full, only kafka-python runs, which drops what it reads together with the end of a connection.
-func TestOrderlyRestart_Long(t *testing.T) {
-	tier.SkipUnlessNamed(t)
-	kafka.Require(t)
-	libraries, _, _ := chosen()
-	if !*full {
-		libraries = []Library{KafkaPython}
-	}
-	for _, l := range libraries {
-		kafka.RequireTools(t, l.Missing())
-	}
-	w := &world{cluster: kafka.Start(t, kafka.Options{Version: kafka.V44, Brokers: 3})}
-	w.play(t, nil, sidecarStop, libraries, []string{"none", "gzip"})
-}
-
-// chosen returns what the flags ask for.
-func chosen() (libraries []Library, versions, codecs []string) {
-	libraries, versions, codecs = []Library{Librdkafka, FranzGo, KafkaGo}, []string{kafka.V44}, []string{"zstd"}
+	strikes := []string{controlOfAll, lostAcks, sidecarKill, brokerKill, emulated}
 	if *full {
-		among := func(list, name string) bool { return list == "" || slices.Contains(strings.Split(list, ","), name) }
-		libraries = slices.DeleteFunc(slices.Clone(All), func(l Library) bool { return !among(*only, l.Name) })
-		versions = slices.DeleteFunc([]string{kafka.V40, kafka.V44}, func(v string) bool { return !among(*onKafka, v) })
-		codecs = slices.DeleteFunc(slices.Clone(Codecs), func(c string) bool { return !among(*withCodec, c) })
+		strikes = append(strikes, sidecarStop)
 	}
-	return libraries, versions, codecs
+	on("open", kafka.Options{Version: kafka.V44, Brokers: 3}, libraries, strikes...)
+	if *full {
+		on("SASL", secured.Faulty(kafka.V44, 3), loggedIn(libraries), ownLogin)
+	}
+	figures.Printf("%d libraries, %d records acknowledged, %d lost, %d stored twice (controls: %d of %d)",
+		len(libraries), sum.acked.Load(), sum.lost.Load(), sum.twice.Load(), sum.inControls.Load(), len(libraries)*records)
+}
+
+// totals are sums over cells.
+type totals struct{ acked, lost, twice, inControls atomic.Int64 }
+
+func (s *totals) add(c *cell) {
+	if c.strike == controlOfAll {
+		s.inControls.Add(c.report.TooMany())
+		return
+	}
+	s.acked.Add(c.report.Acked)
+	s.lost.Add(c.report.Missing())
+	s.twice.Add(c.report.TooMany())
+}
+
+// chosen returns what the flags ask for. It installs the libraries, and leaves out those whose language is missing.
+func chosen(t *testing.T) (libraries []Library, codecs []string) {
+	asked, codecs := []Library{Librdkafka, FranzGo, KafkaGo}, []string{"zstd"}
+	if *full {
+		asked, codecs = All, Codecs
+	}
+	for _, l := range asked {
+		if *only != "" && !slices.Contains(strings.Split(*only, ","), l.Name) {
+			continue
+		}
+		if err := l.Missing(); err != nil {
+			t.Run(l.Name, func(t *testing.T) { kafka.RequireTools(t, err) })
+			continue
+		}
+		version, err := l.Version(t.Context())
+		if err != nil {
+			t.Errorf("%s is not available: %v", l.Name, err)
+			continue
+		}
+		t.Log(l.Name, version)
+		libraries = append(libraries, l)
+	}
+	return libraries, codecs
 }
 
 // loggedIn returns the libraries whose programs can log in, each with a user.
@@ -127,22 +129,22 @@ func loggedIn(libraries []Library) (all []Library) {
 }
 
 // play runs all cells of one strike.
-func (w *world) play(t *testing.T, book *book, strike string, libraries []Library, codecs []string) {
+func (w *world) play(t *testing.T, strike string, libraries []Library, codecs []string) {
 	t.Run(strings.ReplaceAll(strike, " ", "-"), func(t *testing.T) {
+		if strike != lostAcks {
+			codecs = codecs[:1]
+		}
 		idempotence := "auto"
 		switch strike {
 		case controlOfAll: // each run has its own fault proxies
 			w.gates = make(chan *gate.Gate, 1)
 			w.gates <- nil
-			w.together(t, book, 1, cells(strike, libraries, []bool{false}, codecs[:1]))
+			w.together(t, 1, cells(strike, libraries, []bool{false}, codecs))
 			return
-		case lostAcks:
-			w.breakFar(t, lost)
-		case ownLogin:
-			codecs = codecs[:1]
+		case lostAcks, ownLogin:
 			w.breakFar(t, lost)
 		case emulated:
-			idempotence, codecs = "none", codecs[:1]
+			idempotence = "none"
 			w.breakFar(t, lost)
 		default:
 			w.breakFar(t, slow)
@@ -157,12 +159,10 @@ func (w *world) play(t *testing.T, book *book, strike string, libraries []Librar
 			w.gates <- gate.Start(t, binary, w.cluster.FaultyBootstrap(), kafka.FaultyHost, "STATE_DIR="+t.TempDir(), "UPSTREAM_IDEMPOTENCE="+idempotence)
 		}
 		if strike != brokerKill {
-			w.together(t, book, atOnce, cells(strike, libraries, both, codecs))
+			w.together(t, atOnce, cells(strike, libraries, both, codecs))
 			return
 		}
-		for _, codec := range codecs { // one wave after the other, each with all libraries
-			w.killBroker(t, book, cells(strike, libraries, both, []string{codec}))
-		}
+		w.killBroker(t, cells(strike, libraries, both, codecs))
 	})
 }
 
@@ -189,13 +189,13 @@ func (w *world) breakFar(t *testing.T, text string) *faults.Plan {
 }
 
 // together runs cells, some at the same time.
-func (w *world) together(t *testing.T, book *book, most int, all []*cell) {
+func (w *world) together(t *testing.T, most int, all []*cell) {
 	next := make(chan *cell)
 	var lanes sync.WaitGroup
 	for range most {
 		lanes.Go(func() {
 			for c := range next {
-				t.Run(c.name(), func(t *testing.T) { w.run(t, book, c) })
+				t.Run(c.name(), func(t *testing.T) { w.run(t, c) })
 			}
 		})
 	}
@@ -209,7 +209,7 @@ func (w *world) together(t *testing.T, book *book, most int, all []*cell) {
 
 // killBroker runs all cells at the same time, and kills the broker that leads
 // all their partitions when they are in the middle of their work.
-func (w *world) killBroker(t *testing.T, book *book, wave []*cell) {
+func (w *world) killBroker(t *testing.T, wave []*cell) {
 	victim := w.cluster.Brokers()[0]
 	struck, back := make(chan struct{}), make(chan struct{})
 	var ready, done sync.WaitGroup
@@ -221,7 +221,7 @@ func (w *world) killBroker(t *testing.T, book *book, wave []*cell) {
 			<-struck
 		}
 		done.Go(func() {
-			t.Run(c.name(), func(t *testing.T) { w.run(t, book, c) })
+			t.Run(c.name(), func(t *testing.T) { w.run(t, c) })
 			if !c.disturbed { // it failed early
 				ready.Done()
 			}

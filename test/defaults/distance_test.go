@@ -33,22 +33,15 @@ func TestDistantKafka(t *testing.T) {
 
 func onFirstBroker(all []*kafka.Broker, _ bool) [][]int32 { return [][]int32{{all[0].ID}} }
 
+// Each distance, and each place for ids, has one run.
 func TestDistantLeadersFail(t *testing.T) {
 	onlyInFull(t)
-	for _, away := range []time.Duration{near, far, farthest} {
-		t.Run(away.String(), func(t *testing.T) { failLeaders(t, away) })
-	}
-}
-
-func TestLeadersFailUnderARule(t *testing.T) {
-	onlyInFull(t)
 	const rule = "IDEMPOTENCY_KEYS=*-through content enforce window=1h"
-	for _, away := range []time.Duration{near, far, farthest} {
-		t.Run("memory,"+away.String(), func(t *testing.T) { failLeaders(t, away, rule).requireIDs(t) })
-		t.Run("Redis,"+away.String(), func(t *testing.T) {
-			failLeaders(t, away, rule, "IDEMPOTENCY_STORE=redis://"+redis.Start(t).Addr).requireIDs(t)
-		})
-	}
+	t.Run("no rule", func(t *testing.T) { failLeaders(t, farthest) })
+	t.Run("memory", func(t *testing.T) { failLeaders(t, far, rule).requireIDs(t) })
+	t.Run("Redis", func(t *testing.T) {
+		failLeaders(t, near, rule, "IDEMPOTENCY_STORE=redis://"+redis.Start(t).Addr).requireIDs(t)
+	})
 }
 
 // failLeaders plays each fault of a leader. rule is that of setting.

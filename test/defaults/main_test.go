@@ -13,17 +13,15 @@ import (
 )
 
 var (
-	full   = flag.Bool("full", false, "run all libraries and situations, each more often, and compare order and waits too")
-	only   = flag.String("only", "", "run these libraries, separated by commas")
-	binary = flag.String("binary", "", "the absolute path of the Oncegate to test; by default, it is built from this tree")
+	full = flag.Bool("full", false, "run all libraries and situations, each more often, and compare order and waits too")
+	only = flag.String("only", "", "run these libraries, separated by commas")
 )
+
+var binary string
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if *binary != "" {
-		os.Exit(kafka.Main(m))
-	}
-	os.Exit(gate.Main(m, binary))
+	os.Exit(gate.Main(m, &binary))
 }
 
 // library is a client library, and what its defaults mean for the tests.

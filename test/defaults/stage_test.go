@@ -84,7 +84,7 @@ func startStage(t *testing.T, s setting) *stage {
 			"LOG_LEVEL=info", "RAISE_ACKS=" + map[bool]string{false: "on", true: "always"}[s.raisesAcks0],
 			fmt.Sprint("BROKER_LISTEN_BASE=", base), fmt.Sprint("BROKER_LISTEN_COUNT=", brokerPorts),
 		}
-		g := gate.Start(kafka.LogsFirst(t), *binary, bootstrap, "127.0.0.1", append(settings, s.rule...)...)
+		g := gate.Start(kafka.LogsFirst(t), binary, bootstrap, "127.0.0.1", append(settings, s.rule...)...)
 		st.pairs = append(st.pairs, &pair{library: l, gate: g})
 	}
 	for _, p := range st.pairs {

@@ -4,10 +4,8 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"slices"
@@ -17,12 +15,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-)
 
-var crashes = flag.Int("crashes", 5, "how often each of the five programs of TestKeysOutliveKills is killed")
+	"github.com/oncegate/oncegate/test/dice"
+)
 
 const (
 	programs = 5
+	crashes  = 10  // of each program
 	perRun   = 150 // new messages of each run
 	again    = 100 // messages that each run sends again
 )
@@ -32,11 +31,12 @@ const jobVariable = "ONCEGATE_TEST_JOB"
 
 // job is one run of a program that sends equal messages with different ids.
 type job struct {
-	Program   int
-	Topic     string
-	Bootstrap []string
-	Numbers   []int // of the messages
-	Stays     bool  // the program does not end by itself
+	Program    int
+	Topic      string
+	Bootstrap  []string
+	Numbers    []int   // of the messages
+	Partitions []int32 // of the messages
+	Stays      bool    // the program does not end by itself
 }
 
 // do prints an empty line, and sends the messages once its input has ended. It prints the number of
@@ -60,9 +60,9 @@ func (j *job) do() error {
 	defer cancel()
 	fmt.Println()
 	io.Copy(io.Discard, os.Stdin)
-	for _, n := range j.Numbers {
+	for i, n := range j.Numbers {
 		client.Produce(ctx, &kgo.Record{
-			Partition: rand.Int32N(partitions), Value: []byte("equal"),
+			Partition: j.Partitions[i], Value: []byte("equal"),
 			Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, j.Program, "-", n)}},
 		}, func(_ *kgo.Record, err error) {
 			if err != nil {
@@ -89,8 +89,8 @@ func doJob(text string) error {
 }
 
 // start starts a process for the job. It sends once begin is called. If it stays, it is killed after
-// a random time. The messages that have had a success are known once running is done.
-func (j *job) start(t *testing.T, running *sync.WaitGroup, succeeded []bool) (begin func()) {
+// the time lives. The messages that have had a success are known once running is done.
+func (j *job) start(t *testing.T, lives time.Duration, running *sync.WaitGroup, succeeded []bool) (begin func()) {
 	t.Helper()
 	text, err := json.Marshal(j)
 	if err != nil {
@@ -124,7 +124,7 @@ func (j *job) start(t *testing.T, running *sync.WaitGroup, succeeded []bool) (be
 	return func() {
 		in.Close()
 		if j.Stays {
-			time.AfterFunc(300*time.Millisecond+rand.N(1200*time.Millisecond), func() { cmd.Process.Kill() })
+			time.AfterFunc(lives, func() { cmd.Process.Kill() })
 		}
 	}
 }
@@ -134,34 +134,37 @@ func (j *job) start(t *testing.T, running *sync.WaitGroup, succeeded []bool) (be
 // and they are killed.
 func crashAndRepeat(t *testing.T, topic string, strike func(round int), bootstraps ...[]string) {
 	t.Helper()
+	random := dice.New(t)
 	var succeeded [programs][]bool
 	for p := range succeeded {
-		succeeded[p] = make([]bool, (*crashes+1)*perRun)
+		succeeded[p] = make([]bool, (crashes+1)*perRun)
 	}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait) // by then the test's context has killed the programs
-	for round := range *crashes + 1 {
-		last := round == *crashes
+	for round := range crashes + 1 {
+		last := round == crashes
 		var begins []func()
 		for p := range programs {
-			j := job{Program: p, Topic: topic, Bootstrap: bootstraps[rand.IntN(len(bootstraps))], Stays: !last}
+			j := job{Program: p, Topic: topic, Bootstrap: bootstraps[random.Roll(len(bootstraps))], Stays: !last}
 			for n := range (round + 1) * perRun {
 				// The last run also sends what has had no success. If it sent all, it could hide a loss.
 				if n >= round*perRun-again || last && !succeeded[p][n] {
 					j.Numbers = append(j.Numbers, n)
+					j.Partitions = append(j.Partitions, int32(random.Roll(partitions)))
 				}
 			}
-			begins = append(begins, j.start(t, &running, succeeded[p]))
+			lives := 300*time.Millisecond + random.Duration(1200*time.Millisecond)
+			begins = append(begins, j.start(t, lives, &running, succeeded[p]))
 		}
 		for _, begin := range begins {
 			begin()
 		}
 		if !last {
-			time.Sleep(100*time.Millisecond + rand.N(400*time.Millisecond))
+			time.Sleep(100*time.Millisecond + random.Duration(400*time.Millisecond))
 			strike(round)
 		}
 		running.Wait()
-		if round == *crashes-1 && !slices.ContainsFunc(succeeded[:], func(all []bool) bool { return slices.Contains(all[:*crashes*perRun], false) }) {
+		if round == crashes-1 && !slices.ContainsFunc(succeeded[:], func(all []bool) bool { return slices.Contains(all[:crashes*perRun], false) }) {
 			t.Error("no program was killed while it sent, so the test has shown nothing")
 		}
 	}

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"flag"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,11 +18,12 @@ import (
 // clickers are the workers of TestEqualMessages.
 const clickers = 16
 
-var clickTime = flag.Duration("clicks", 2*time.Second, "how long TestEqualMessages sends, with each library")
+// clickTime is how long they send, with each library.
+const clickTime = 2 * time.Second
 
 // Sixteen workers of a website each open a producer, send "click", close the producer, and
 // start again. Their client ids are the library's default. There are no faults, except that
-// the processes of one library (in long runs, of all) are killed and started again. Every
+// the processes of one library are killed and started again. Every
 // acknowledged click must be stored, directly with Kafka and through Oncegate.
 func TestEqualMessages_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
@@ -45,7 +45,7 @@ func TestEqualMessages_Slow(t *testing.T) {
 				{"directly to Kafka", cluster.Bootstrap(), newTopicOf(t, cluster, 1), referee.NewHistory()},
 				{"through Oncegate", []string{gate.Bootstrap()}, newTopicOf(t, cluster, 1), referee.NewHistory()},
 			}
-			killed := *clickTime >= 10*time.Second || l.Name == foreign.Librdkafka.Name
+			killed := l.Name == foreign.Librdkafka.Name
 			var work sync.WaitGroup
 			for _, w := range ways {
 				work.Go(func() { click(t, l, w.bootstrap, w.topic, w.history, killed) })
@@ -58,7 +58,6 @@ func TestEqualMessages_Slow(t *testing.T) {
 			for _, w := range ways {
 				r := checkLog(t, cluster, w.topic, w.history)
 				t.Logf("%s: %d acknowledged, %d stored", w.name, r.Acked, r.Stored)
-				noteClicks(l.Name, w.name, r)
 				if !r.OK() || r.Acked == 0 || r.Failed > 0 || r.Unanswered > unanswered {
 					t.Errorf("%s:\n%v", w.name, r)
 				}
@@ -67,13 +66,8 @@ func TestEqualMessages_Slow(t *testing.T) {
 	}
 }
 
-// shortLived returns the libraries of the tests whose programs run several times.
-func shortLived() []foreign.Library {
-	if *allClients {
-		return []foreign.Library{foreign.KafkaGo, foreign.Librdkafka, foreign.KafkaJS, foreign.Java}
-	}
-	return []foreign.Library{foreign.KafkaGo}
-}
+// shortLived are the libraries of the tests whose programs run several times.
+var shortLived = []foreign.Library{foreign.KafkaGo, foreign.Librdkafka, foreign.KafkaJS, foreign.Java}
 
 // sendOnce runs a program that sends the records 0 to count−1, and returns how many were
 // acknowledged. The end of ctx kills the program.
@@ -105,7 +99,7 @@ func TestEqualRuns_Slow(t *testing.T) {
 	t.Parallel()
 	cluster := newest.Get(t)
 	gate := startOncegate(t, cluster.Bootstrap(), "127.0.0.1")
-	for _, l := range shortLived() {
+	for _, l := range shortLived {
 		t.Run(l.Name, func(t *testing.T) {
 			kafka.RequireTools(t, l.Missing())
 			const runs, payments = 3, 5
@@ -127,7 +121,7 @@ func TestEqualHeartbeats_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	cluster := newest.Get(t)
-	for _, l := range shortLived() {
+	for _, l := range shortLived {
 		t.Run(l.Name, func(t *testing.T) {
 			kafka.RequireTools(t, l.Missing())
 			first, kill := context.WithCancel(t.Context())
@@ -192,10 +186,10 @@ func click(t *testing.T, l foreign.Library, bootstrap []string, topic string, h 
 		}
 	}
 	if kill {
-		run(*clickTime/2, true)
+		run(clickTime/2, true)
 		answered = sent
-		run(*clickTime/2, false)
+		run(clickTime/2, false)
 	} else {
-		run(*clickTime, false)
+		run(clickTime, false)
 	}
 }

@@ -3,13 +3,13 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncegate/oncegate/test/dice"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/tier"
@@ -24,12 +24,13 @@ func TestKeysOutliveKills_Long(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	cluster := mortal.Get(t)
 	const rule = "IDEMPOTENCY_KEYS=* header:id enforce"
+	random := dice.New(t)
 	// troubleKafka moves a leader in some rounds, and kills a broker in a few.
 	troubleKafka := func(t *testing.T, topic string, round int) {
 		if round%10 == 4 {
 			restartBroker(t, cluster)
 		} else if round%3 == 0 {
-			cluster.MoveLeader(t, topic, rand.Int32N(partitions))
+			cluster.MoveLeader(t, topic, int32(random.Roll(partitions)))
 		}
 	}
 	once := func(t *testing.T, topic string) {
@@ -58,7 +59,7 @@ func TestKeysOutliveKills_Long(t *testing.T) {
 		o := startOncegate(t, cluster.Bootstrap(), "127.0.0.1", rule, "STATE_DIR="+t.TempDir())
 		crashAndRepeat(t, topic, func(round int) {
 			if round%3 == 2 {
-				freeze(o, time.Second)
+				freeze(o, random.Duration(time.Second))
 			}
 			o.Kill()
 			o.Restart(t)
@@ -73,7 +74,7 @@ func TestKeysOutliveKills_Long(t *testing.T) {
 			killed, frozen := all[round%len(all)], all[(round+1)%len(all)]
 			killed.Kill()
 			if round%2 == 0 {
-				freeze(frozen, 2*time.Second)
+				freeze(frozen, random.Duration(2*time.Second))
 			} else {
 				store.Kill()
 				store.Restart(t)
@@ -132,9 +133,9 @@ func TestRecordKeys(t *testing.T) {
 }
 
 // freeze stops an Oncegate for some time, and lets it go on.
-func freeze(o *oncegate, atMost time.Duration) {
+func freeze(o *oncegate, lasts time.Duration) {
 	o.Signal(syscall.SIGSTOP)
-	time.Sleep(rand.N(atMost))
+	time.Sleep(lasts)
 	o.Signal(syscall.SIGCONT)
 }
 
@@ -183,7 +184,7 @@ func count(t *testing.T, cluster *kafka.Cluster, topic string) (twice, missing i
 	t.Helper()
 	copies := copiesOf(t, cluster, topic)
 	for p := range programs {
-		for n := range (*crashes + 1) * perRun {
+		for n := range (crashes + 1) * perRun {
 			switch id := fmt.Sprint(p, "-", n); copies[id] {
 			case 0:
 				missing++
@@ -193,6 +194,6 @@ func count(t *testing.T, cluster *kafka.Cluster, topic string) (twice, missing i
 			}
 		}
 	}
-	t.Logf("of %d messages, %d are stored more than once, and %d are not stored", programs*(*crashes+1)*perRun, twice, missing)
+	t.Logf("of %d messages, %d are stored more than once, and %d are not stored", programs*(crashes+1)*perRun, twice, missing)
 	return twice, missing
 }

@@ -3,14 +3,15 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncegate/oncegate/test/dice"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/raw"
 	"github.com/oncegate/oncegate/test/tier"
@@ -71,11 +72,14 @@ func (p *program) stop() int {
 	return p.sent
 }
 
+// started counts the programs, so that each has its own name.
+var started atomic.Int64
+
 // killAmong starts programs, and kills Oncegate when strike has returned. It returns the programs.
 func killAmong(o *oncegate, topic string, count int, strike func([]*program)) (programs []*program) {
 	var running sync.WaitGroup
 	for range count {
-		p := &program{name: fmt.Sprintf("p%d", rand.Uint64()), begun: make(chan struct{})}
+		p := &program{name: fmt.Sprint("p", started.Add(1)), begun: make(chan struct{})}
 		programs = append(programs, p)
 		running.Go(func() { p.run(fmt.Sprintf("127.0.0.1:%d", o.Port+2), topic) })
 	}
@@ -207,6 +211,8 @@ func TestKilledWithFramesInFlight_Alone(t *testing.T) {
 	}
 }
 
+const killsAtAnyMoment = 100
+
 // Oncegate is killed at any moment, again and again, also before it has sent everything that the
 // previous one had left. The clients never come back. Nothing is lost, and nothing is stored twice.
 func TestKilledAtEveryMoment_Long(t *testing.T) {
@@ -217,15 +223,16 @@ func TestKilledAtEveryMoment_Long(t *testing.T) {
 	topic := newTopicOf(t, c, 1)
 	o := startOncegate(t, c.FaultyBootstrap(), "127.0.0.1", "STATE_DIR="+t.TempDir(), "UPSTREAM_GIVE_UP=5m")
 	writeLast(t, o, topic, "first") // until the broker takes messages
+	random := dice.New(t)
 	var programs []*program
 	const resent = `oncegate_rescues_total{how="sent_again"}`
 	sentAgain := 0
-	for left := 10 * *gateKills; left > 0; left-- {
+	for left := killsAtAnyMoment; left > 0; left-- {
 		programs = append(programs, killAmong(o, topic, 4, func(all []*program) {
 			if left == 1 {
 				awaitBegun(t, all)
 			}
-			time.Sleep(rand.N(300 * time.Millisecond))
+			time.Sleep(random.Duration(300 * time.Millisecond))
 			sentAgain += o.Metric(t, resent)
 		})...)
 		o.Restart(t)
@@ -237,7 +244,7 @@ func TestKilledAtEveryMoment_Long(t *testing.T) {
 		acked += p.acked
 	}
 	stored, _ := check(t, logOf(t, c, topic), programs)
-	t.Logf("%d kills: %d batches were acknowledged, and %d others are stored; Oncegate has sent %d again", 10**gateKills, acked, stored, sentAgain)
+	t.Logf("%d kills: %d batches were acknowledged, and %d others are stored; Oncegate has sent %d again", killsAtAnyMoment, acked, stored, sentAgain)
 	if acked == 0 || stored == 0 || sentAgain == 0 {
 		t.Error("the kills hit nothing in flight")
 	}

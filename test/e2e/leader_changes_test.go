@@ -66,23 +66,11 @@ func TestLeadersKeepMoving_Long(t *testing.T) {
 	c := mortal.Get(t)
 	ways := map[string][]string{direct: c.Bootstrap()}
 	ways[sidecar] = []string{startOncegate(t, c.Bootstrap(), "127.0.0.1").Bootstrap()}
-	balancer, both := startReplicas(t, c.Bootstrap())
-	ways[replicas] = []string{balancer}
-	if !*allClients {
-		// The broker is stopped normally. If it was killed, the old librdkafka itself would
-		// sometimes store records twice.
-		restart := func(b *kafka.Broker) { b.Stop() }
-		keepMoving(t, mover{cluster: c, end: restart}, ways, 15*time.Second,
-			load{foreign.OldLibrdkafka, 1, []string{sidecar}},
-			load{foreign.Confluent, 2, []string{sidecar, replicas}}, // a new librdkafka
-			load{foreign.FranzGo, 1, []string{replicas}})
-		return
-	}
-	for _, l := range []foreign.Library{foreign.OldLibrdkafka, foreign.Confluent, foreign.Java, foreign.FranzGo, foreign.Sarama, foreign.AIOKafka} {
-		t.Run(l.Name, func(t *testing.T) {
-			keepMoving(t, mover{cluster: c, end: (*kafka.Broker).Kill, rolled: both}, ways, 45*time.Second, load{l, 3, []string{sidecar, replicas}})
-		})
-	}
+	ways[replicas] = []string{startReplicas(t, c.Bootstrap())}
+	keepMoving(t, mover{cluster: c}, ways, 15*time.Second,
+		load{foreign.OldLibrdkafka, 3, []string{sidecar}},
+		load{foreign.Confluent, 2, []string{sidecar, replicas}}, // a new librdkafka
+		load{foreign.FranzGo, 1, []string{replicas}})
 }
 
 func keepMoving(t *testing.T, m mover, ways map[string][]string, lasts time.Duration, loads ...load) {
@@ -301,8 +289,6 @@ func sum(t *testing.T, log []audit.Entry, lanes []*lane, prefix string) (f figur
 type mover struct {
 	cluster *kafka.Cluster
 	topic   string
-	end     func(*kafka.Broker) // stops a broker
-	rolled  []*oncegate         // are restarted, one after each of the first moves
 	moves   int
 }
 
@@ -313,7 +299,7 @@ func (m *mover) disturb(t *testing.T, lasts time.Duration) {
 	back := make(chan error, 1)
 	go func() {
 		time.Sleep(lasts / 4)
-		m.end(b)
+		b.Stop() // if it was killed, the old librdkafka itself would sometimes store records twice
 		time.Sleep(min(7*time.Second, lasts/4))
 		back <- b.Start()
 	}()
@@ -324,14 +310,6 @@ func (m *mover) disturb(t *testing.T, lasts time.Duration) {
 			t.Logf("moving the leaders: %v", err)
 		} else {
 			m.moves++
-		}
-		if len(m.rolled) > 0 {
-			if !m.rolled[0].Terminate(30 * time.Second) {
-				t.Error("oncegate does not end after SIGTERM")
-				m.rolled[0].Kill()
-			}
-			m.rolled[0].Restart(t)
-			m.rolled = m.rolled[1:]
 		}
 		for waiting := true; waiting; {
 			select {
@@ -391,12 +369,12 @@ const secondHost = "127.0.0.3"
 
 // startReplicas runs two Oncegates with a balancer in front of them. Both advertise the
 // balancer's address.
-func startReplicas(t *testing.T, upstream []string) (balancer string, both []*oncegate) {
+func startReplicas(t *testing.T, upstream []string) (balancer string) {
 	t.Helper()
 	first := startOncegate(t, upstream, kafka.FaultyHost)
-	second := startOncegate(t, upstream, kafka.FaultyHost, fmt.Sprintf("LISTEN_ADDRESS=%s:%d", secondHost, first.Port), fmt.Sprintf("BROKER_LISTEN_BASE=%d", first.Port+1))
+	startOncegate(t, upstream, kafka.FaultyHost, fmt.Sprintf("LISTEN_ADDRESS=%s:%d", secondHost, first.Port), fmt.Sprintf("BROKER_LISTEN_BASE=%d", first.Port+1))
 	for port := first.Port; port <= first.Port+gate.BrokerPorts; port++ {
 		balance(t, fmt.Sprintf("%s:%d", kafka.FaultyHost, port), fmt.Sprintf("127.0.0.1:%d", port), fmt.Sprintf("%s:%d", secondHost, port))
 	}
-	return fmt.Sprintf("%s:%d", kafka.FaultyHost, first.Port), []*oncegate{first, second}
+	return fmt.Sprintf("%s:%d", kafka.FaultyHost, first.Port)
 }

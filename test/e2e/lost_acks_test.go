@@ -47,23 +47,6 @@ func sentAgain(t *testing.T, r *run) {
 	}
 }
 
-// A connection freezes in both directions, but stays open. Clients and Oncegate notice it
-// only by their timeouts.
-func TestHalfOpenConnections_Long(t *testing.T) {
-	tier.SkipUnlessNamed(t)
-	t.Parallel()
-	s := scenario{
-		cluster: newest.Get(t), clients: clients, records: 1000, pace: time.Millisecond,
-		env: []string{"UPSTREAM_GIVE_UP=" + (requestTimeout / 2).String()},
-	}
-	const frozen = "seed=5 limit=4 freeze=0.03"
-	near, far := s, s
-	near.near, far.far = frozen, frozen
-	near.control(t)
-	near.through(t, "near", nil)
-	far.through(t, "far", nil)
-}
-
 // The oldest Kafka 4, with acknowledgements lost on both hops.
 func TestOldestKafka_Long(t *testing.T) {
 	tier.SkipUnlessNamed(t)

@@ -35,12 +35,7 @@ func TestMain(m *testing.M) {
 	if tier.HasRaceDetector || tier.AreNamed() { // `make test` leaves the race detector to CI
 		buildFlags = []string{"-race"}
 	}
-	code := gate.Main(m, &binary, buildFlags...)
-	if err := writeResults(string(newest.Options.Version)); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
-	os.Exit(code)
+	os.Exit(gate.Main(m, &binary, buildFlags...))
 }
 
 // newTopic creates a topic for the test, with three partitions on three brokers. A record

@@ -99,7 +99,6 @@ func (s scenario) control(t *testing.T) {
 		if report.TooMany() == 0 {
 			r.missed("the faults caused no duplicates:\n%v", report)
 		}
-		r.note("control", report)
 	})
 }
 

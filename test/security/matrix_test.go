@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -27,13 +26,11 @@ import (
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
 	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/sheet"
 	"github.com/oncegate/oncegate/test/wait"
 )
 
 var (
-	full    = flag.Bool("full", false, "run the whole matrix, not only a few cells")
-	results = flag.String("results", "", "write the results to this `file`")
+	full = flag.Bool("full", false, "run the whole matrix, not only a few cells")
 )
 
 // cell is one row of the matrix: a kind of authentication with right, wrong, expired or
@@ -435,14 +432,10 @@ func eventuallyStored(t *testing.T, g *gate.Gate, opts ...kgo.Opt) (got string) 
 	return got
 }
 
-// testMatrix runs the cells and writes the results page.
+// testMatrix runs the cells.
 func testMatrix(t *testing.T, w *world) {
 	w.kafka.CreateTopic(t, matrixTop, 1, nil)
 	w.dir = t.TempDir()
-	var mu sync.Mutex
-	rows := sheet.New("Written by `make security`, with Oncegate's binary between franz-go and Apache Kafka "+w.kafka.Version()+
-		`. In "broker" rows, Oncegate authenticates to the brokers, and the client doesn't authenticate. In "client" rows, the client authenticates to Oncegate or, with "passed on", through it to the brokers. "replaced" means that the credentials change while Oncegate runs.`,
-		"side", "authentication", "credentials", "result at the client", "Oncegate's message (log or /readyz)", "verdict")
 	for _, c := range matrix() {
 		if !*full && !c.brief || w.kdc == nil && strings.Contains(c.way, "GSSAPI") {
 			continue
@@ -452,20 +445,8 @@ func testMatrix(t *testing.T, w *world) {
 			if !anyOf(got.client, c.client) || !anyOf(got.oncegate, c.oncegate) {
 				t.Errorf("client: %s\nOncegate: %s\nwant texts with %q and %q", got.client, got.oncegate, c.client, c.oncegate)
 			}
-			verdict := "as expected"
-			if t.Failed() {
-				verdict = "not as expected"
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			rows.Add(c.side, c.way, c.state, got.client, got.oncegate, verdict)
+			t.Logf("client: %s; Oncegate: %s", got.client, got.oncegate)
 		})
-	}
-	if *results == "" {
-		return
-	}
-	if err := rows.Write(*results); err != nil {
-		t.Fatal(err)
 	}
 }
 

@@ -109,7 +109,6 @@ func TestPlantedBugsAreFound(t *testing.T) {
 					return
 				}
 				found := w.found[slices.IndexFunc(w.found, func(s string) bool { return strings.HasPrefix(s, how.breaks) })]
-				results.planted = append(results.planted, plantedFind{g, p, small, found})
 				t.Logf("seed %d, with %d clients and %d faults, found %q; the smallest plan that finds it:\n%v", p.seed, len(p.clients), len(p.faults), found, small)
 				return
 			}

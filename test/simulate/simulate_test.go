@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/test/figures"
 	"github.com/oncegate/oncegate/test/tier"
 )
 
@@ -21,7 +22,6 @@ var (
 	timeFlag    = flag.Duration("for", 9*time.Minute, "time limit of TestSeeds and of TestControl for each kind of plan; they fail if it is too short for all seeds")
 	bugFlag     = flag.String("bug", "none", "the `name` of a planted bug for TestSeed")
 	controlFlag = flag.Bool("control", false, "run TestSeed without deduplication")
-	pageFlag    = flag.String("results", "", "write the results as CSV files to this `folder`")
 )
 
 // With one processor, the order in which the proxy's goroutines run depends on almost nothing but
@@ -29,14 +29,7 @@ var (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	runtime.GOMAXPROCS(1)
-	code := m.Run()
-	if *pageFlag != "" && code == 0 {
-		if err := results.write(*pageFlag); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			code = 1
-		}
-	}
-	os.Exit(code)
+	os.Exit(m.Run())
 }
 
 // isShort reports whether the tests run in their short form: with -short, or if -run does not name them. The long form would
@@ -72,12 +65,10 @@ func eachPlace(t *testing.T, test func(*testing.T, keyPlace)) {
 // In each of many plans, all invariants of the package comment must hold.
 func TestSeeds(t *testing.T) {
 	eachPlace(t, func(t *testing.T, place keyPlace) {
-		began := time.Now()
 		sum := many(t, place, seeds(), options{})
-		results.seeds[place] = sum
-		results.took += time.Since(began)
 		t.Logf("%d seeds, %d faults, %d batches, %d retries, %d keys, %d repeats of them; %d acknowledged records, %d of them lost; duplicates: %d that the promise allows, %d that it forbids; %d batches acknowledged without an offset, %d forgotten by their broker",
 			sum.runs, sum.faults(), sum.batches, sum.retries, sum.keys, sum.repeats, sum.acknowledged, sum.lost, sum.allowed, sum.forbidden, sum.withoutOffset, sum.forgotten)
+		figures.Printf("keys=%s: %d seeds, %d faults, %d records acknowledged, %d lost", placeNames[place], sum.runs, sum.faults(), sum.acknowledged, sum.lost)
 		switch {
 		case t.Failed():
 		case sum.faults() < sum.runs:
@@ -96,7 +87,6 @@ func TestSeeds(t *testing.T) {
 func TestControl(t *testing.T) {
 	eachPlace(t, func(t *testing.T, place keyPlace) {
 		sum := many(t, place, tenth(100), options{control: true})
-		results.control[place] = sum
 		t.Logf("control, without deduplication: %d seeds, %d batches, %d faults, %d repeats of keys: %d duplicates", sum.runs, sum.batches, sum.faults(), sum.repeats, sum.duplicates)
 		if sum.duplicates <= sum.repeats {
 			t.Error("the faults caused no duplicates, so the test has shown nothing")

@@ -12,7 +12,6 @@ import (
 	"flag"
 	"fmt"
 	"log"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -25,6 +24,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/oncegate/oncegate/test/dice"
 )
 
 var (
@@ -78,25 +79,34 @@ func check(patterns []string) error {
 		return fmt.Errorf("no test matches in %q", patterns)
 	}
 
-	failed := each(tests, func(t *test) (err error) {
-		t.takes, err = t.run(*odds, nil)
+	seed, err := dice.Seed()
+	if err != nil {
 		return err
-	})
-	runs := slices.Repeat(tests, max(*rounds-1, 0))
-	rand.Shuffle(len(runs), func(i, j int) { runs[i], runs[j] = runs[j], runs[i] })
-	failed += each(runs, func(t *test) error {
-		var moments []time.Duration
-		for range *stalls {
-			moments = append(moments, rand.N(t.takes+1))
-		}
-		slices.Sort(moments)
-		_, err := t.run(*odds, moments)
-		return err
-	})
-	if failed > 0 {
-		return fmt.Errorf("%d of %d runs failed", failed, len(tests)+len(runs))
 	}
-	fmt.Printf("ok: %d tests, %d runs\n", len(tests), len(tests)+len(runs))
+	fmt.Printf("to draw the same delays again, set %s=%d\n", dice.Variable, seed)
+	for _, t := range tests {
+		t.random = dice.Named(seed, t.name)
+	}
+	failed := each(tests, func(t *test) (err error) {
+		t.takes, err = t.run(t.random.Roll(1e9), *odds, nil)
+		return err
+	})
+	for range *rounds - 1 {
+		failed += each(tests, func(t *test) error {
+			var moments []time.Duration
+			for range *stalls {
+				moments = append(moments, t.takes*time.Duration(t.random.Roll(1000))/1000)
+			}
+			slices.Sort(moments)
+			_, err := t.run(t.random.Roll(1e9), *odds, moments)
+			return err
+		})
+	}
+	runs := len(tests) * max(*rounds, 1)
+	if failed > 0 {
+		return fmt.Errorf("%d of %d runs failed", failed, runs)
+	}
+	fmt.Printf("ok: %d tests, %d runs\n", len(tests), runs)
 	return nil
 }
 

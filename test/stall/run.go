@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/oncegate/oncegate/test/dice"
 	"github.com/oncegate/oncegate/test/stall/hesitate"
 )
 
@@ -17,18 +18,19 @@ import (
 type test struct {
 	folder, binary, name string
 	takes                time.Duration // without stalls
+	random               *dice.Dice
 }
 
 // run runs the test with these odds of a delay, and suspends it at each moment. Moments count from the test's start, without
 // the stalls. An error has the test's output.
-func (t *test) run(odds uint, moments []time.Duration) (took time.Duration, err error) {
+func (t *test) run(seed int, odds uint, moments []time.Duration) (took time.Duration, err error) {
 	cmd := exec.Command(t.binary, "-test.v", "-test.timeout=3m", "-test.run=^"+t.name+"$")
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
 		return 0, err
 	}
 	cmd.Dir, cmd.Stderr = t.folder, cmd.Stdout
-	cmd.Env = append(cmd.Environ(), fmt.Sprint(hesitate.Setting, "=", odds))
+	cmd.Env = append(cmd.Environ(), fmt.Sprint(hesitate.Setting, "=", odds), fmt.Sprint(hesitate.SeedSetting, "=", seed))
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}

@@ -25,17 +25,17 @@ func TestPlantedTestsAreFound(t *testing.T) {
 		t.Fatal(tests, err)
 	}
 	patient, hasty, lucky, early := tests[0], tests[1], tests[2], []time.Duration{50 * time.Millisecond}
-	if _, err := patient.run(2, early); err != nil {
+	if _, err := patient.run(1, 2, early); err != nil {
 		t.Error(err)
 	}
 	// The planted tests depend on luck, so they get several tries.
 	find := func(planted *test, odds uint, moments []time.Duration, complaint string) {
 		wait.Until(t, planted.name+" passes if it is left alone", func() bool {
-			_, err := planted.run(0, nil)
+			_, err := planted.run(1, 0, nil)
 			return err == nil
 		})
 		wait.Until(t, planted.name+" fails", func() bool {
-			_, err := planted.run(odds, moments)
+			_, err := planted.run(1, odds, moments)
 			return err != nil && strings.Contains(err.Error(), complaint)
 		})
 	}

@@ -1,6 +1,6 @@
 // Package stores breaks the shared store of keys while records flow through Oncegate's own binary.
 // The store is real, of the engine that ONCEGATE_TEST_STORE names. Kafka is kfake, since only the
-// store has faults here. `make keys` runs these tests.
+// store has faults here. `make stores` runs these tests.
 package stores
 
 import (

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"math/rand/v2"
 	"os"
 	"testing"
 	"time"
@@ -9,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/test/dice"
 )
 
 // noted is a table whose keys are noted in a directory.
@@ -120,9 +120,10 @@ func TestCutOffKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	random := dice.New(t)
 	for range 20 {
 		cut := copyOf(t, dir)
-		size := before.Size() + rand.Int64N(after.Size()-before.Size())
+		size := before.Size() + int64(random.Roll(int(after.Size()-before.Size())))
 		if err := os.Truncate(fileName(cut, n.log.number), size); err != nil {
 			t.Fatal(err)
 		}

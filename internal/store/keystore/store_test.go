@@ -451,12 +451,13 @@ func BenchmarkClaim(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer s.Close()
+	random := rand.New(rand.NewPCG(1, 2))
 	for _, size := range []int{5, 5000} {
 		b.Run(fmt.Sprint(size, " keys"), func(b *testing.B) {
 			for b.Loop() {
 				one := &Batch{Records: make([]keys.Record, size), Slot: keys.Slot{Topic: topic, ProducerID: 1}, At: time.Now().UnixMilli()}
 				for i := range one.Records {
-					digest := rand.Uint64()
+					digest := random.Uint64()
 					one.Records[i] = keys.Record{Key: keys.Key{digest, 1}, Mark: digest}
 				}
 				if err := s.Claim(b.Context(), []*Batch{one}); err != nil {

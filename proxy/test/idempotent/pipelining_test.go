@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/dice"
 )
 
 // Producers have several requests in flight. Answers get lost, the broker refuses batches, and
@@ -16,7 +17,7 @@ import (
 // given back.
 func TestPipelinesAreStoredInOrder(t *testing.T) {
 	t.Parallel()
-	faults := NewDice(1)
+	faults := dice.Fixed(1)
 	r, l := NewLyingRig(t, func([]byte, []byte) ([]byte, bool) {
 		if faults.Roll(15) == 0 {
 			return []byte{}, true
@@ -28,7 +29,7 @@ func TestPipelinesAreStoredInOrder(t *testing.T) {
 		return Refusal(req, faults.One(6, 7, 19)), nil, faults.Roll(6) == 0
 	})
 	l.TellProduce(l.F)
-	p := inFlight{Dice: NewDice(2), Rig: r}
+	p := inFlight{Dice: dice.Fixed(2), Rig: r}
 	for range 15 {
 		p.c, p.starts = r.Dial(t), p.ends
 		pid := p.c.ProducerID()
@@ -45,7 +46,7 @@ func TestPipelinesAreStoredInOrder(t *testing.T) {
 
 // inFlight is a producer with a producer id.
 type inFlight struct {
-	*Dice
+	*dice.Dice
 	*Rig
 	c            *Client
 	starts, ends [Partitions]int32 // offsets of its first batches, and of its next ones

@@ -2,7 +2,6 @@ package keys_test
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/dice"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/tier"
 )
@@ -53,11 +53,12 @@ func TestEveryRaceKeepsLastValues_Long(t *testing.T) {
 
 func (c raceCase) run(t *testing.T) {
 	t.Parallel()
+	random := dice.New(t)
 	store := storeThatOutlivesKills(t, c.place)
 	broker := NewBroker(t)
 	addrs := broker.ListenAddrs()
 	if c.doubts {
-		addrs = []string{failSomeWrites(t, broker)}
+		addrs = []string{failSomeWrites(t, broker, random)}
 	}
 	r := NewRigBefore(t, broker, addrs, ByHeader, store)
 	if c.compacted {
@@ -72,7 +73,7 @@ func (c raceCase) run(t *testing.T) {
 		if n > 0 && c.place == "shared" {
 			r = NewRigBefore(t, broker, addrs, ByHeader, store)
 		}
-		racers[n] = racer{client: r.DialAs(t, r.Addr().String(), fmt.Sprint("job", n)), producerID: -1, retries: c.doubts}
+		racers[n] = racer{client: r.DialAs(t, r.Addr().String(), fmt.Sprint("job", n)), producerID: -1, retries: c.doubts, random: random.Split()}
 		if c.idempotent {
 			racers[n].producerID = direct.ProducerID()
 		}
@@ -80,7 +81,7 @@ func (c raceCase) run(t *testing.T) {
 
 	want := make(map[string]string)
 	for round := range 100 {
-		words := c.drawRecords(round, want)
+		words := c.drawRecords(random, round, want)
 		var running sync.WaitGroup
 		for n := range racers {
 			running.Go(func() { racers[n].send(t, words) })
@@ -101,10 +102,10 @@ func (c raceCase) run(t *testing.T) {
 }
 
 // drawRecords returns the words for rows of a round, and notes the last value of each record key.
-func (c raceCase) drawRecords(round int, last map[string]string) (words []string) {
+func (c raceCase) drawRecords(random *dice.Dice, round int, last map[string]string) (words []string) {
 	for n := range 20 {
-		key := fmt.Sprintf("k%d-%d", round, rand.IntN(4))
-		if c.tombstones && rand.IntN(3) == 0 {
+		key := fmt.Sprintf("k%d-%d", round, random.Roll(4))
+		if c.tombstones && random.Roll(3) == 0 {
 			words, last[key] = append(words, key), ""
 		} else {
 			words, last[key] = append(words, fmt.Sprintf("%s=%d#%[1]s=%[2]d", key, n)), fmt.Sprint(n)
@@ -118,13 +119,14 @@ type racer struct {
 	producerID int64
 	sequence   int32
 	retries    bool
+	random     *dice.Dice
 }
 
 // send sends records in batches of random sizes. An idempotent producer has several in flight.
 func (r *racer) send(t *testing.T, words []string) {
 	var left []*kmsg.ProduceRequest
 	for len(words) > 0 {
-		n := min(len(words), 1+rand.IntN(10))
+		n := min(len(words), 1+r.random.Roll(10))
 		req := rows(strings.Join(words[:n], " "))
 		if r.producerID >= 0 {
 			wire.StampBatch(req.Topics[0].Partitions[0].Records, r.producerID, 0, r.sequence)
@@ -134,7 +136,7 @@ func (r *racer) send(t *testing.T, words []string) {
 	for attempts := 0; len(left) > 0; attempts++ {
 		inFlight := 1
 		if r.producerID >= 0 {
-			inFlight = min(len(left), 1+rand.IntN(3))
+			inFlight = min(len(left), 1+r.random.Roll(3))
 		}
 		for _, got := range r.client.Burst(left[:inFlight]...) {
 			if r.retries && got[0].Code == InDoubt && attempts < 100 {
@@ -147,13 +149,14 @@ func (r *racer) send(t *testing.T, words []string) {
 }
 
 // failSomeWrites returns an address of the broker at which a tenth of the writes fail. Half of those are stored.
-func failSomeWrites(t *testing.T, broker *kfake.Cluster) (addr string) {
+func failSomeWrites(t *testing.T, broker *kfake.Cluster, random *dice.Dice) (addr string) {
+	before, after := random.Split(), random.Split()
 	broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
-		return Refusal(req, InDoubt), nil, rand.IntN(20) == 0
+		return Refusal(req, InDoubt), nil, before.Roll(20) == 0
 	})
 	return ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-		if answer := x.Forward(); x.Key == kmsg.Produce && answer != nil && rand.IntN(20) == 0 {
+		if answer := x.Forward(); x.Key == kmsg.Produce && answer != nil && after.Roll(20) == 0 {
 			x.Write(ErrorInstead(tap.Prefixed(answer), InDoubt))
 		} else {
 			x.Answer(answer)

@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/dice"
 	"github.com/oncegate/oncegate/test/redis"
 	"github.com/oncegate/oncegate/test/tier"
 )
@@ -65,7 +66,7 @@ func TestWithoutKeysCrashesCauseDuplicates_Slow(t *testing.T) {
 // crashes runs the programs with so many Oncegates. keys, if any, says how those find records
 // that are stored. It returns how often each of 720 ids is stored.
 func crashes(t *testing.T, oncegates int, keys func(*proxy.Config)) (copies map[string]int) {
-	broken := NewDice(1)
+	broken := dice.Fixed(1)
 	withKeys := keys != nil
 	if !withKeys {
 		keys = func(*proxy.Config) {}
@@ -93,7 +94,7 @@ func crashes(t *testing.T, oncegates int, keys func(*proxy.Config)) (copies map[
 	copies = make(map[string]int)
 	var clients sync.WaitGroup
 	for i := range uint64(12) {
-		c := crashing{Dice: NewDice(10 + i), withID: i%4 < 2, withKeys: withKeys}
+		c := crashing{Dice: dice.Fixed(10 + i), withID: i%4 < 2, withKeys: withKeys}
 		for n := range 120 {
 			id := fmt.Sprint(i/2, "-", n)
 			c.left, copies[id] = append(c.left, id), 0
@@ -132,7 +133,7 @@ func withError(answer []byte, code int16) []byte {
 // crashing is a producer that sends its messages until it has a success for each. Sometimes it
 // also sends some of those again that it had a success for.
 type crashing struct {
-	*Dice
+	*dice.Dice
 	withID     bool
 	withKeys   bool
 	left, done []string

@@ -11,6 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/dice"
 	"github.com/oncegate/oncegate/test/tier"
 	"github.com/oncegate/oncegate/test/wait"
 )
@@ -33,7 +34,7 @@ const slippedThrough = 10
 // itself, until those get no turn for many seconds.
 func TestStoredOnceWhereClientsAreImpatient_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
-	broker, addr := slowBroker(t, NewDice(3), impatientClients, 15, false)
+	broker, addr := slowBroker(t, dice.Fixed(3), impatientClients, 15, false)
 	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp, c.InDoubtTTL = impatience, time.Hour })
 	r.BrokerAddr = r.Addr().String()
 	var mu sync.Mutex
@@ -43,7 +44,7 @@ func TestStoredOnceWhereClientsAreImpatient_Slow(t *testing.T) {
 	var clients, reading sync.WaitGroup
 	for i := range int32(impatientClients) {
 		clients.Go(func() {
-			d := NewDice(10 + uint64(i))
+			d := dice.Fixed(10 + uint64(i))
 			var again []string
 			fresh := byte(0)
 			note := func(m map[spot]int, values, what string) {

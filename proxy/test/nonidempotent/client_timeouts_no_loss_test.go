@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/dice"
 	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/tier"
@@ -20,7 +21,7 @@ import (
 
 // slowBroker answers slowly, breaks connections, and refuses some batches: refused percent of
 // them. If lies is set, it sometimes answers with an error although it has stored the batch.
-func slowBroker(t *testing.T, luck *Dice, partitions, refused int, lies bool) (broker *kfake.Cluster, addr string) {
+func slowBroker(t *testing.T, luck *dice.Dice, partitions, refused int, lies bool) (broker *kfake.Cluster, addr string) {
 	t.Helper()
 	broker = fake.Start(t, kfake.SeedTopics(int32(partitions), Topic))
 	late := func() {
@@ -64,14 +65,14 @@ const (
 func TestSuccessesAreStoredWhereClientsAreImpatient_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
-	broker, addr := slowBroker(t, NewDice(1), 1, 20, true)
+	broker, addr := slowBroker(t, dice.Fixed(1), 1, 20, true)
 	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = impatience })
 	r.BrokerAddr = r.Addr().String()
 	told := successes{of: make(map[byte]int)}
 	var clients sync.WaitGroup
 	for i := range uint64(impatientClients) {
 		clients.Go(func() {
-			s := stormy{Dice: NewDice(10 + i), told: told.add}
+			s := stormy{Dice: dice.Fixed(10 + i), told: told.add}
 			for range 60 {
 				s.hasty(r.Dial(t))
 			}
@@ -86,7 +87,7 @@ func TestSuccessesAreStoredWhereClientsAreImpatient_Slow(t *testing.T) {
 func TestSuccessesAreStoredWhereOncegateIsKilled_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
-	luck := NewDice(2)
+	luck := dice.Fixed(2)
 	broker, addr := slowBroker(t, luck, 1, 20, true)
 	start := func(dir string) *Journaled {
 		j, err := journal.Open(journal.Config{Dir: dir, Size: 1 << 20, Log: zap.NewNop()})
@@ -104,7 +105,7 @@ func TestSuccessesAreStoredWhereOncegateIsKilled_Slow(t *testing.T) {
 	var clients sync.WaitGroup
 	for i := range uint64(impatientClients) {
 		clients.Go(func() {
-			s := stormy{Dice: NewDice(10 + i)}
+			s := stormy{Dice: dice.Fixed(10 + i)}
 			for range 60 {
 				world.RLock()
 				c, born := r.Dial(t), boot

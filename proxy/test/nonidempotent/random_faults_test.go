@@ -9,6 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/dice"
 	"github.com/oncegate/oncegate/test/tier"
 )
 
@@ -19,7 +20,7 @@ import (
 func TestSuccessesAreStored_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
-	broken := NewDice(1)
+	broken := dice.Fixed(1)
 	r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) {
 		switch roll := broken.Roll(100); {
 		case roll < 10:
@@ -38,7 +39,7 @@ func TestSuccessesAreStored_Slow(t *testing.T) {
 	var clients sync.WaitGroup
 	for i := range uint64(6) {
 		clients.Go(func() {
-			s := stormy{Dice: NewDice(10 + i), told: told.add}
+			s := stormy{Dice: dice.Fixed(10 + i), told: told.add}
 			for range 25 {
 				s.connect(r.Dial(t))
 			}
@@ -81,7 +82,7 @@ func (s *successes) mustBeStored(t *testing.T, r *Rig) {
 
 // stormy is a producer without a producer id.
 type stormy struct {
-	*Dice
+	*dice.Dice
 	told  func(values string)
 	again []string // batches without a success
 }

@@ -17,10 +17,14 @@ import (
 // Without it, none is.
 const Setting = "ONCEGATE_TEST_HESITATE"
 
+// SeedSetting names the variable with the seed. It is that of package dice, which the product must not import.
+const SeedSetting = "ONCEGATE_TEST_SEED"
+
 const longest = 30 * time.Millisecond
 
 var (
 	odds, _ = strconv.ParseUint(os.Getenv(Setting), 10, 16)
+	seed, _ = strconv.ParseUint(os.Getenv(SeedSetting), 10, 64)
 	reached [1 << 17]uint32
 )
 
@@ -34,9 +38,14 @@ func At(statement int) {
 		return
 	}
 	n := &reached[statement%len(reached)]
-	if *n++; *n < 1000 && rand.Uint64N(odds*uint64(1+*n/3)) == 0 {
+	if *n++; *n >= 1000 {
+		return
+	}
+	var random rand.PCG
+	random.Seed(seed, uint64(statement)<<32|uint64(*n))
+	if random.Uint64()%(odds*uint64(1+*n/3)) == 0 {
 		// In a bubble of testing/synctest, time.Sleep would never end while another goroutine waits for our lock.
-		delay := unix.NsecToTimeval(int64(rand.N(longest)))
+		delay := unix.NsecToTimeval(int64(random.Uint64() % uint64(longest)))
 		unix.Select(0, nil, nil, nil, &delay)
 	}
 }

@@ -2,12 +2,13 @@ package budget
 
 import (
 	"context"
-	"math/rand/v2"
 	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/oncegate/oncegate/test/dice"
 )
 
 // The clients of one machine may use all memory except the last quarter. They must not block
@@ -65,11 +66,13 @@ func TestFramesOfSeveralMachines(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	var sending sync.WaitGroup
+	all := dice.New(t)
 	for _, of := range []*Share{nil, new(Share), new(Share), new(Share)} {
 		for range 20 {
+			random := all.Split()
 			sending.Go(func() {
 				for range frames {
-					whole, cost, step := 1+rand.Int64N(size), int64(0), int64(first)
+					whole, cost, step := int64(1+random.Roll(size)), int64(0), int64(first)
 					frame, holder := new(int), any(nil)
 					for ; cost < whole; step *= stepUp {
 						next := step
