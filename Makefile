@@ -33,7 +33,7 @@ RACE = GORACE=atexit_sleep_ms=0 $(TEST) -race -timeout 25m
 # compile the same libraries.
 COMPILE = $(GO) list -export -f '{{""}}'
 # A test that lacks a tool adds a line to this file.
-unit race suites clusters faults long: export NOT_RUN_FILE := $(CURDIR)/.not-run
+unit race suites clusters faults: export NOT_RUN_FILE := $(CURDIR)/.not-run
 NOT_RUN = if [ -s $(NOT_RUN_FILE) ]; then echo; echo "*** NOT RUN:"; cat $(NOT_RUN_FILE); fi
 
 ## Every day
@@ -50,7 +50,7 @@ demo: ## loses acknowledgements on purpose, and shows what is stored
 release: ## builds the files of a release in dist/, the image too; the version is the tag of this commit; PLATFORMS=linux/amd64 limits it
 	packaging/release.sh
 
-## The three levels of tests
+## The three levels of tests; the third is release-check
 
 # A folder has this name, too.
 .PHONY: test
@@ -61,15 +61,6 @@ SPARE := chart lint exhaustive
 # The documentation's tests, in suites, need the chart's tools.
 MORE := race compat clusters faults defaults-short suites
 more: $(SPARE) $(MORE) ## what CI runs after `make test`, except the image
-
-long: more-tools ## by hand: the tests that end in _Long; needs root
-	@rm -f $(NOT_RUN_FILE)
-	@$(TEST) -run _Long ./dedup/stamp ./proxy/test/keys
-	@$(RACE) -p 2 -run _Long ./test/hostile ./test/java ./test/kafka ./test/security
-	@$(RACE) -p 1 -run _Long $(ALONE)
-	@$(NOT_RUN)
-
-test-all: test more long ## all three
 
 # Real Kafka comes last, and alone. Beside the compiler or other tests, its controller starves.
 unit:
@@ -160,8 +151,3 @@ more-tools: tools ## the same for all other tests
 	@python3 -c 'import ensurepip' 2>/dev/null || test/install.sh ensurepip=python3-venv
 
 include test/full.mk
-
-# The names of earlier releases.
-unit-plain unit-kafka: unit
-unit-race: race
-suites-simulation: suites-plain

@@ -20,7 +20,7 @@ const skipCall = "tier.SkipUnlessNamed(t)"
 
 // A test that skips itself, and that no target names, would never run.
 func TestEachSlowTestRunsInOneTarget(t *testing.T) {
-	commands := commandsOf(t, "more", "long")
+	commands := commandsOf(t, "more", "release-stages")
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, "_test.go") || path == "levels_test.go" {
 			return err
@@ -42,6 +42,27 @@ func TestEachSlowTestRunsInOneTarget(t *testing.T) {
 		}
 		if calls > 0 {
 			t.Errorf("%s: %s must be the first line of a test whose name matches %s", path, skipCall, levelSuffix)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+var unseeded = regexp.MustCompile(`\brand\.(N|Int\w*|Uint\w*|Float\w+|Perm|Shuffle)\(`)
+
+// A red run can be repeated only if its random numbers come from a seed.
+func TestNoTestDrawsWithoutASeed(t *testing.T) {
+	excused := []string{"test/dice/dice.go", "test/kafka/ports.go"} // the seed itself, and ports that must differ between processes
+	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		isTest := strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, ".go") && slices.Contains(strings.Split(path, "/"), "test")
+		if err != nil || !isTest || slices.Contains(excused, path) {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		if call := unseeded.Find(text); call != nil {
+			t.Errorf("%s calls %s…); use test/dice", path, call)
 		}
 		return err
 	})

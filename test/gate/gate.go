@@ -182,8 +182,13 @@ func (g *Gate) metric(name string, timeout time.Duration) (int, error) {
 	return int(v), err
 }
 
-// Build compiles the binary, with flags for go build, into a new folder.
+// Build compiles the binary, with flags for go build, into a new folder. If ONCEGATE_TEST_BINARY has an
+// absolute path, it returns that instead. So the long suites get the binary as it is released.
 func Build(flags ...string) (binary string, remove func(), err error) {
+	if given := os.Getenv("ONCEGATE_TEST_BINARY"); given != "" {
+		_, err := os.Stat(given)
+		return given, func() {}, err
+	}
 	dir, err := os.MkdirTemp("", "oncegate-binary-")
 	if err != nil {
 		return "", nil, err

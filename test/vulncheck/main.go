@@ -1,6 +1,9 @@
 // Command vulncheck runs govulncheck, which finds known vulnerabilities in Oncegate and its
 // dependencies. It doesn't need access to vuln.go.dev: it downloads the database as a Go module.
 //
+// It fails for those that the program can reach. If this machine's Go is older than the toolchain in
+// go.mod, it lists those apart that the toolchain has mended.
+//
 //	go run ./test/vulncheck [flags of govulncheck] [packages]
 package main
 
@@ -12,8 +15,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/oncegate/oncegate/test/figures"
 )
 
 const (
@@ -46,10 +53,39 @@ func check(args []string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("the database has %d vulnerabilities; its version is %s\n", n, module.Version)
-	cmd := exec.Command("go", append([]string{"run", checker, "-db", "file://" + filepath.ToSlash(dir)}, args...)...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	return cmd.Run()
+	toolchain, err := toolchain()
+	if err != nil {
+		return err
+	}
+	cmd := exec.Command("go", append([]string{"run", checker, "-format", "json", "-db", "file://" + filepath.ToSlash(dir)}, args...)...)
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return err
+	}
+	found, err := readFindings(bytes.NewReader(out), toolchain)
+	if err != nil {
+		return err
+	}
+	figures.Printf("%d of %d known vulnerabilities can be reached with %s (database %s)", len(found.others), n, toolchain, module.Version)
+	if len(found.ofOlderGo) > 0 {
+		figures.Printf("%d more with this machine's %s: %s", len(found.ofOlderGo), runtime.Version(), strings.Join(found.ofOlderGo, " "))
+	}
+	if len(found.others) > 0 {
+		return errors.New(strings.Join(found.others, "\n"))
+	}
+	return nil
+}
+
+// toolchain returns the version of Go that go.mod asks for.
+func toolchain() (string, error) {
+	out, err := exec.Command("go", "mod", "edit", "-json").Output()
+	if err != nil {
+		return "", err
+	}
+	var mod struct{ Toolchain string }
+	err = json.Unmarshal(out, &mod)
+	return mod.Toolchain, err
 }
 
 type module struct{ Dir, Version, Error string }
