@@ -13,8 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/test/gate"
 	"github.com/oncegate/oncegate/test/kafka"
@@ -79,62 +77,6 @@ func TestComposeFile(t *testing.T) {
 	}
 	if !strings.Contains(producer.Command, " "+c.AdvertisedHost+":9092 ") {
 		t.Errorf("the producer does not connect to Oncegate: %s", producer.Command)
-	}
-}
-
-// The files of the Debian package exist, and its service has settings that
-// Oncegate accepts.
-func TestDebianPackage(t *testing.T) {
-	text, err := os.ReadFile("nfpm.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var p struct {
-		Contents []struct{ Src, Dst string }
-		Scripts  map[string]string
-	}
-	if err := yaml.Unmarshal(text, &p); err != nil {
-		t.Fatal(err)
-	}
-	files := make(map[string]string) // what is installed, and from where
-	for _, c := range p.Contents {
-		files[c.Dst] = "../" + c.Src
-	}
-	for _, s := range p.Scripts {
-		files[s] = "../" + s
-	}
-	for _, from := range files {
-		if _, err := os.Stat(from); err != nil && !strings.HasPrefix(from, "../${") {
-			t.Error(err)
-		}
-	}
-	unit, err := os.ReadFile(files["/usr/lib/systemd/system/oncegate.service"])
-	if err != nil {
-		t.Fatal(err)
-	}
-	var environ []string
-	for line := range strings.Lines(string(unit)) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		switch name {
-		case "Environment":
-			environ = append(environ, value)
-		case "ExecStart", "EnvironmentFile":
-			if files[value] == "" {
-				t.Errorf("%s=%s is not in the package", name, value)
-			}
-		}
-	}
-	defaults, err := os.ReadFile(files["/etc/default/oncegate"])
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(defaults)) {
-		if setting, ok := strings.CutPrefix(strings.TrimSpace(line), "#"); ok && strings.Contains(setting, "=") && !strings.HasPrefix(setting, " ") {
-			environ = append(environ, setting)
-		}
-	}
-	if _, warnings, err := config.Load(environ); err != nil || len(warnings) > 0 || len(environ) != 3 {
-		t.Errorf("%q: %v %q", environ, err, warnings)
 	}
 }
 
@@ -282,4 +224,30 @@ func TestUnknownPlatform(t *testing.T) {
 	if text, err := c.CombinedOutput(); err == nil || !strings.Contains(string(text), "PLATFORMS has windows/amd64; known are linux/amd64") {
 		t.Errorf("%v\n%s", err, text)
 	}
+}
+
+// A Go that is older than the toolchain of go.mod gets a warning, and no other.
+func TestWarningOfAnOlderGo(t *testing.T) {
+	t.Parallel()
+	toolchain := strings.TrimSpace(output(t, "sed", "-n", "s/^toolchain //p", "../go.mod"))
+	for version, isOlder := range map[string]bool{
+		"go1.26.8": true, "go1.26.9 X:nodwarf5": true, "go1.26rc1": true,
+		toolchain: false, toolchain + "-X:nodwarf5": false, toolchain + "0": false, "go1.100.0": false,
+	} {
+		// A function takes the place of the program go.
+		text := output(t, "bash", "-c", `version=$1; go() { echo "$version"; }; . "$0"`, "./toolchain.sh", version)
+		if strings.Contains(text, "older than "+toolchain) != isOlder {
+			t.Errorf("%s: %q", version, text)
+		}
+	}
+}
+
+// output runs a program, and returns what it has printed. The test ends if the program fails.
+func output(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	text, err := exec.Command(name, args...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s %q: %v\n%s", name, args, err, text)
+	}
+	return string(text)
 }

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Builds a release in dist/: archives, Debian packages, SBOMs, the image as an OCI archive, the
-# chart, notes and checksums. It needs neither root nor Docker.
+# Builds a release in dist/. The archives and the Debian packages come first, since most users need
+# nothing else. Then come the SBOMs, the image as an OCI archive, and the chart, whose tools take
+# much longer to fetch and build. It needs neither root nor Docker.
 #
 # The version is the tag of the commit that is checked out. Without a tag, it is the chart's.
 # PLATFORMS limits the platforms, as in PLATFORMS=linux/amd64.
@@ -9,8 +10,8 @@ cd "$(dirname "$0")/.."
 
 fail() { echo "FAILED: $*" >&2; exit 1; }
 known="linux/amd64 linux/arm64 darwin/amd64 darwin/arm64"
-platforms=$(tr ', ' '\n\n' <<<"${PLATFORMS:-$known}" | sort -u | xargs)
-for platform in ${platforms:-none}; do
+read -ra platforms <<<"$(tr ', ' '\n' <<<"${PLATFORMS:-$known}" | sort -u | xargs)"
+for platform in "${platforms[@]:-none}"; do
   [[ " $known " = *" $platform "* ]] || fail "PLATFORMS has $platform; known are $known"
 done
 [ -z "$(git status --porcelain)" ] || fail "some changes are not committed"
@@ -31,45 +32,34 @@ rm -rf dist
 mkdir dist
 echo "$notes" >dist/notes.md
 
+packaging/packages.sh dist "$VERSION" "$commit" "${platforms[@]}"
+packaging/toolchain.sh
+echo "The archives and packages are ready in dist/. If you need no SBOM, image or chart, you can stop here with Ctrl-C."
+
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-go build -C packaging/tools -o "$work/tools/" tool
-chart_tools=$(test/chart/tools.sh)
-go build -o "$work/tools/oncegate" ./cmd/oncegate # for this machine
-packaging/man.sh "$work/tools/oncegate" >"$work/oncegate.1"
-export MANUAL=$work/manual
-packaging/manual.sh "$MANUAL"
-find "$MANUAL" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
-
-# Prints a tar file that does not depend on who made it, or when.
-archive() { tar --sort=name --owner=0 --group=0 --numeric-owner --mode=u+w,go=rX --mtime="@$SOURCE_DATE_EPOCH" -c "$@"; }
-# Packs a folder in $work as dist/$2.
-pack() { archive -C "$work" "$1" | gzip -n >"dist/$2"; }
+go build -C packaging/tools -o "$work/tools/" github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod ./image
 
 images=()
-for platform in $platforms; do
-  export GOOS=${platform%/*} GOARCH=${platform#*/}
-  name=oncegate_${VERSION}_${GOOS}_$GOARCH
-  export ROOT=$work/$name
-  echo "== $name"
-  packaging/build.sh "$ROOT/oncegate" "$VERSION" "$commit"
-  CGO_ENABLED=0 packaging/licenses.sh "$ROOT/licenses"
-  cp -r "$work/oncegate.1" packaging/completion "$MANUAL"/* "$ROOT/"
-  "$work/tools/cyclonedx-gomod" bin -json -noserial -notimestamp -version "v$VERSION" -output "dist/$name.cdx.json" "$ROOT/oncegate"
-  find "$ROOT" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
-  pack "$name" "$name.tar.gz"
-  if [ "$GOOS" = linux ]; then
-    "$work/tools/nfpm" package --config packaging/nfpm.yaml --packager deb --target "dist/oncegate_${VERSION}_$GOARCH.deb"
-    images+=("$GOARCH=$ROOT")
+for platform in "${platforms[@]}"; do
+  os=${platform%/*} arch=${platform#*/}
+  name=oncegate_${VERSION}_${os}_$arch
+  tar -C "$work" -xpzf "dist/$name.tar.gz"
+  GOOS=$os GOARCH=$arch "$work/tools/cyclonedx-gomod" bin -json -noserial -notimestamp -version "v$VERSION" -output "dist/$name.cdx.json" "$work/$name/oncegate"
+  if [ "$os" = linux ]; then
+    images+=("$arch=$work/$name")
   fi
 done
 if [ ${#images[@]} -gt 0 ]; then
   "$work/tools/image" -version "$VERSION" -commit "$commit" -time "$SOURCE_DATE_EPOCH" -o "$work/image" "${images[@]}"
-  (cd "$work/image" && archive blobs index.json oci-layout) >"dist/oncegate_${VERSION}_oci.tar"
+  packaging/tar.sh -C "$work/image" blobs index.json oci-layout >"dist/oncegate_${VERSION}_oci.tar"
 fi
+
+chart_tools=$(test/chart/tools.sh)
 "$chart_tools/helm" package charts/oncegate --version "$VERSION" --app-version "$VERSION" --destination "$work"
 tar -C "$work" -xmzf "$work/oncegate-$VERSION.tgz"
-pack oncegate "oncegate-$VERSION.tgz"
+packaging/tar.sh -C "$work" oncegate | gzip -n >"dist/oncegate-$VERSION.tgz"
 
 (cd dist && sha256sum oncegate* >checksums.txt)
 ls -l dist
+packaging/toolchain.sh # again, where it is seen

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -15,7 +16,15 @@ func TestPackedManualHasNoDeadLinks(t *testing.T) {
 	if out, err := exec.Command(root+"packaging/manual.sh", folder).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	for path := range linked(pages(t)...) {
+	packed := slices.Clone(pages(t))
+	for i, p := range packed {
+		text, err := os.ReadFile(filepath.Join(folder, p.path))
+		if err != nil {
+			t.Fatal(err)
+		}
+		packed[i].text = string(text)
+	}
+	for path := range linked(packed...) {
 		if strings.Contains(path, ":/") { // on the web
 			continue
 		}
