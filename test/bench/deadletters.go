@@ -3,8 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"net"
-	"slices"
+	"io"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -14,10 +13,20 @@ import (
 
 const deadLetters = "deadletters"
 
-// letterRows are the situations in which the cost of dead-letter= is measured.
-var letterRows = []costRow{
-	{name: "full speed", client: "franz-go", partitions: 6},
-	{name: "2,000 messages/s, Kafka 20 ms away", client: "franz-go", partitions: 6, rate: 2000, kafkaAway: 20 * time.Millisecond},
+// letterLoad is the load in which the cost of dead-letter= is measured: franz-go at full speed.
+var letterLoad = costRow{client: "franz-go", partitions: 6}
+
+var (
+	letterPlaces   = []string{inMemory, inStore}
+	letterSubjects = [2]string{"without", "with dead-letter="}
+)
+
+// letterRow returns the row of the results for a place of the ids. Its name is the first two cells.
+func letterRow(place string, repeats bool) *costRow {
+	if repeats {
+		return &costRow{name: place + " | a tenth"}
+	}
+	return &costRow{name: place + " | none"}
 }
 
 // letterSubject is an Oncegate whose rule has a dead-letter topic, or has none.
@@ -32,26 +41,18 @@ type letterSubject struct {
 func (b *bench) runDeadLetters() error {
 	c := &costRun{bench: b}
 	defer c.stopKafka()
-	fmt.Fprint(b.out, "\n| load | ids | repeats | without | with `dead-letter=` | ratio | ratio of Oncegate's CPU time |\n|---|---|---|---|---|---|---|\n")
-	for _, row := range letterRows {
-		for _, kind := range []string{inMemory, inStore} {
-			if err := c.measureLetters(&row, kind); err != nil {
-				return fmt.Errorf("%s, %s: %w", row.name, kind, err)
-			}
+	for _, place := range letterPlaces {
+		if err := c.measureLetters(&letterLoad, place); err != nil {
+			return fmt.Errorf("%s: %w", place, err)
 		}
 	}
-	return nil
+	fmt.Fprintln(b.out)
+	return writeDeadLetters(b.out, map[string]*lines{deadLetters: &c.got})
 }
 
 func (c *costRun) measureLetters(row *costRow, kind string) error {
-	var relays []net.Listener
-	defer func() {
-		c.stopAll()
-		for _, l := range relays {
-			l.Close()
-		}
-	}()
-	upstream, err := c.startUpstream(row, &relays)
+	defer c.stopAll()
+	upstream, err := c.startUpstream(row, nil) // Kafka is near, so there is no relay
 	if err != nil {
 		return err
 	}
@@ -63,13 +64,11 @@ func (c *costRun) measureLetters(row *costRow, kind string) error {
 		defer pair[i].client.Close()
 	}
 	for _, repeats := range []bool{false, true} {
-		var figures [2][]float64
-		var ratios, cpuRatios []float64
 		for round := -1; round < c.rounds; round++ { // the first one warms up
 			var got [2]costLine
 			for turn := range pair {
 				i := (turn + max(0, round)) % 2 // they take turns to go first
-				if got[i], err = c.sendWithRepeats(row, pair[i], repeats); err != nil {
+				if got[i], err = c.sendWithRepeats(pair[i], repeats); err != nil {
 					return fmt.Errorf("%w%s", err, pair[i].proc.said())
 				}
 			}
@@ -77,33 +76,32 @@ func (c *costRun) measureLetters(row *costRow, kind string) error {
 				continue
 			}
 			for i, l := range got {
-				figures[i] = append(figures[i], figureOfLetters(row, l))
+				l.Workload, l.Row, l.Subject, l.Round = deadLetters, letterRow(kind, repeats).name, letterSubjects[i], round
+				c.got.costs = append(c.got.costs, l)
+				if err := c.json.Encode(l); err != nil {
+					return err
+				}
 			}
-			ratios, cpuRatios = append(ratios, figures[1][round]/figures[0][round]), append(cpuRatios, got[1].CPU/got[0].CPU)
 		}
-		format, share := "%.0f/s", "none"
-		if row.rate > 0 {
-			format = "%.1f ms"
-		}
-		if repeats {
-			share = "a tenth"
-		}
-		fmt.Fprintf(c.out, "| %s | %s | %s | "+format+" | "+format+" | %s | %s |\n", row.name, kind, share, middle(figures[0]), middle(figures[1]), withRange(ratios), withRange(cpuRatios))
 	}
 	return nil
 }
 
-// figureOfLetters returns the throughput at full speed, and otherwise the median wait.
-func figureOfLetters(row *costRow, l costLine) float64 {
-	if row.rate > 0 {
-		return l.P50
+func writeDeadLetters(out io.Writer, all map[string]*lines) error {
+	fmt.Fprint(out, "| ids are in | repeats | messages/s without `dead-letter=` | with it | ratio |\n|---|---|---|---|---|\n")
+	costs, without, with := all[deadLetters].costs, letterSubjects[0], letterSubjects[1]
+	for _, place := range letterPlaces {
+		for _, repeats := range []bool{false, true} {
+			r := letterRow(place, repeats)
+			ratios := r.ratiosTo(costs, with, without, 0)
+			if len(ratios) == 0 {
+				return fmt.Errorf("%s is not measured", r.name)
+			}
+			fmt.Fprintf(out, "| %s | %.0f | %.0f | %.2f (%.2f–%.2f) |\n", r.name, medianOf(r.linesOf(costs, without), costLine.rate),
+				medianOf(r.linesOf(costs, with), costLine.rate), middle(ratios), ratios[0], ratios[len(ratios)-1])
+		}
 	}
-	return l.rate()
-}
-
-// withRange returns the median, the lowest and the highest.
-func withRange(all []float64) string {
-	return fmt.Sprintf("%.2f (%.2f–%.2f)", middle(all), slices.Min(all), slices.Max(all))
+	return nil
 }
 
 func (c *costRun) startLetterSubject(row *costRow, kind, upstream string, hasLetters bool) (s *letterSubject, err error) {
@@ -136,11 +134,8 @@ func (c *costRun) startLetterSubject(row *costRow, kind, upstream string, hasLet
 
 // sendWithRepeats sends records of 100 bytes. With repeats, every tenth has an id of the first round. It fails unless
 // each topic has got the records that it should.
-func (c *costRun) sendWithRepeats(row *costRow, s *letterSubject, repeats bool) (costLine, error) {
+func (c *costRun) sendWithRepeats(s *letterSubject, repeats bool) (costLine, error) {
 	count := int(c.measure.Seconds() * fullSpeed)
-	if row.rate > 0 {
-		count = int(c.measure.Seconds() * float64(row.rate))
-	}
 	before, err := c.storedByLetterSubject(s)
 	if err != nil {
 		return costLine{}, err
@@ -149,9 +144,6 @@ func (c *costRun) sendWithRepeats(row *costRow, s *letterSubject, repeats bool) 
 	took, value, first := make([]float64, count), make([]byte, 100), s.next
 	cpu, began := s.proc.cpu(), time.Now()
 	for i := range count {
-		if row.rate > 0 {
-			time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(row.rate))))
-		}
 		id, sent := i, time.Now()
 		if !repeats || i%10 != 0 {
 			id = s.next

@@ -23,6 +23,8 @@ const (
 	keyCostBase = "fbfb38f"
 	// fullSpeed is how many records a client without a rate sends for each second of -duration.
 	fullSpeed = 70_000
+	// manyKeys is the number of records in a large batch.
+	manyKeys = 5000
 )
 
 // Where an Oncegate keeps its keys. A subject of the other revision has earlier before its name.
@@ -42,13 +44,11 @@ type costRow struct {
 	partitions int32
 	kafkaAway  time.Duration
 	storeAway  time.Duration
-	known      bool               // all ids are stored already
 	goals      map[string]float64 // by subject; see costRow.ratio
 }
 
 var costRows = []costRow{
 	{name: "far-store", client: librdkafka, rate: 400, partitions: 12, storeAway: 5 * time.Millisecond, goals: map[string]float64{inStore: 1}},
-	{name: "known", client: librdkafka, rate: 400, partitions: 12, kafkaAway: 5 * time.Millisecond, known: true, goals: map[string]float64{inMemory: 2, inStore: 2}},
 	{name: "far-kafka", client: java, rate: 500, partitions: 6, kafkaAway: 20 * time.Millisecond, goals: map[string]float64{inMemory: 1.5, withState: 1.5, inStore: 1.5}},
 	{name: "java", client: java, partitions: 6, goals: map[string]float64{inMemory: 0.9, withState: 0.9, inStore: 0.6}},
 	{name: "librdkafka", client: librdkafka, partitions: 6, goals: map[string]float64{inMemory: 0.9, withState: 0.9, inStore: 0.6}},
@@ -70,10 +70,11 @@ func (r *costRow) subjects(withEarlier bool) []string {
 	return all
 }
 
-// chooseRows returns the rows with these names, separated by commas. No name stands for all.
+// chooseRows returns the rows with these names, separated by commas. No name stands for
+// those of the manual, which have a real client.
 func chooseRows(names string) (chosen []costRow, err error) {
 	if names == "" {
-		return costRows, nil
+		return slices.DeleteFunc(slices.Clone(costRows), func(r costRow) bool { return r.client == "" }), nil
 	}
 	for name := range strings.SplitSeq(names, ",") {
 		i := slices.IndexFunc(costRows, func(r costRow) bool { return r.name == name })
@@ -313,9 +314,6 @@ func (c *costRun) once(row *costRow, s *costSubject, round int) (costLine, error
 		return c.sendLarge(s)
 	}
 	count := int(c.measure.Seconds() * float64(cmp.Or(row.rate, fullSpeed)))
-	if round >= 0 && row.known {
-		return c.send(row, s, 0, count, row.rate)
-	}
 	if round >= 0 {
 		return c.send(row, s, s.next, count, row.rate)
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// costLine is a line of the results of keycost: one subject's run in one row.
+// costLine is a line of the results of keycost or deadletters: one subject's run in one row.
 type costLine struct {
 	Workload string  `json:"workload"`
 	Row      string  `json:"row"`
@@ -35,8 +35,6 @@ func (r *costRow) title() string {
 		return r.client + ", full speed"
 	case r.storeAway > 0:
 		return fmt.Sprintf("%s, store %d ms away", text, r.storeAway.Milliseconds())
-	case r.known:
-		text += ", known ids"
 	}
 	return fmt.Sprintf("%s, Kafka %d ms away", text, r.kafkaAway.Milliseconds())
 }
@@ -94,7 +92,7 @@ func medianOf(all []costLine, of func(costLine) float64) float64 {
 	return middle(figures)
 }
 
-// writeKeyCost writes the table for details.txt. Only the output of a run judges the goals.
+// writeKeyCost writes the manual's table. Only the output of a run judges the goals.
 func writeKeyCost(out io.Writer, all map[string]*lines) error {
 	writeCostRows(out, all[keyCost].costs, false)
 	return nil
@@ -103,9 +101,9 @@ func writeKeyCost(out io.Writer, all map[string]*lines) error {
 // writeCostRows writes a line for each goal that was measured. If judge is set, it says whether the goal is met.
 func writeCostRows(out io.Writer, costs []costLine, judge bool) {
 	if judge {
-		fmt.Fprint(out, "| load | keys | no rule | with keys | ratio | to | goal |\n|---|---|---|---|---|---|---|\n")
+		fmt.Fprint(out, "| load | ids are in | no rule | with ids | ratio | to | goal |\n|---|---|---|---|---|---|---|\n")
 	} else {
-		fmt.Fprint(out, "| load | keys | no rule | with keys | ratio | to |\n|---|---|---|---|---|---|\n")
+		fmt.Fprint(out, "| load | ids are in | no rule | with ids | ratio |\n|---|---|---|---|---|\n")
 	}
 	for _, r := range costRows {
 		title := r.title()
@@ -120,19 +118,18 @@ func writeCostRows(out io.Writer, costs []costLine, judge bool) {
 			if r.rate > 0 {
 				sign, met = "≤", got <= goal
 			}
-			judged := verdict(met)
+			judged, remark := verdict(met), ""
 			if medianOf(r.linesOf(costs, noRule), costLine.rate) < 0.8*float64(r.rate) { // beside a backlog, anything is fast
 				judged = "not judged, the base has a backlog"
-				if !judge {
-					to += ", with a backlog"
-				}
+				remark = ", beside a backlog"
 			}
-			fmt.Fprintf(out, "| %s | %s | %s | %s | %.2f (%.2f–%.2f) | %s |", title, s, r.show(medianOf(r.linesOf(costs, noRule), r.figure)),
-				r.show(medianOf(mine, r.figure)), got, ratios[0], ratios[len(ratios)-1], to)
+			fmt.Fprintf(out, "| %s | %s | %s | %s | %.2f (%.2f–%.2f)", title, s, r.show(medianOf(r.linesOf(costs, noRule), r.figure)),
+				r.show(medianOf(mine, r.figure)), got, ratios[0], ratios[len(ratios)-1])
 			if judge {
-				fmt.Fprintf(out, " %s %g: %s |", sign, goal, judged)
+				fmt.Fprintf(out, " | %s | %s %g: %s |\n", to, sign, goal, judged)
+			} else {
+				fmt.Fprintf(out, "%s |\n", remark)
 			}
-			fmt.Fprintln(out)
 			title = ""
 		}
 	}
@@ -140,7 +137,7 @@ func writeCostRows(out io.Writer, costs []costLine, judge bool) {
 
 // writeRevisions compares each subject that was also measured in the other revision.
 func writeRevisions(out io.Writer, costs []costLine) {
-	head := "\n| load | keys | earlier revision | this one | ratio |\n|---|---|---|---|---|\n"
+	head := "\n| load | ids are in | earlier revision | this one | ratio |\n|---|---|---|---|---|\n"
 	for _, r := range costRows {
 		for _, s := range r.subjects(false) {
 			before := r.linesOf(costs, earlier+s)

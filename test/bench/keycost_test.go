@@ -13,7 +13,7 @@ func TestKeyCostJudgesEachGoalByItsBase(t *testing.T) {
 	t.Parallel()
 	got := &lines{costs: []costLine{
 		{Row: "far-store", Subject: noRule, P50: 6, Records: 400, Seconds: 1}, {Row: "far-store", Subject: inStore, P50: 12},
-		{Row: "known", Subject: noRule, P50: 10, Records: 400, Seconds: 1}, {Row: "known", Subject: inMemory, P50: 21},
+		{Row: "far-store", Subject: noRule, P50: 6, Records: 400, Seconds: 1, Round: 1}, {Row: "far-store", Subject: inStore, P50: 36, Round: 1},
 		{Row: "far-kafka", Subject: noRule, P50: 900, Records: 500, Seconds: 2}, {Row: "far-kafka", Subject: inMemory, P50: 90},
 		{Row: "java", Subject: noRule, Records: 100, Seconds: 1}, {Row: "java", Subject: inStore, Records: 100, Seconds: 2},
 		{Row: "java", Subject: inStore, Records: 100, Seconds: 2, Round: 1}, {Row: "java", Subject: noRule, Records: 100, Seconds: 0.5, Round: 1},
@@ -25,8 +25,7 @@ func TestKeyCostJudgesEachGoalByItsBase(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"| 6.0 ms | 12.0 ms | 0.75 (0.75–0.75) | no rule + 2 round trips | ≤ 1: met |",
-		"| 10.0 ms | 21.0 ms | 2.10 (2.10–2.10) | no rule | ≤ 2: **missed** |",
+		"| 6.0 ms | 24.0 ms | 1.50 (0.75–2.25) | no rule + 2 round trips | ≤ 1: **missed** |",
 		"| 900.0 ms | 90.0 ms | 0.10 (0.10–0.10) | no rule | ≤ 1.5: not judged, the base has a backlog |",
 		"| 150/s | 50/s | 0.38 (0.25–0.50) | no rule | ≥ 0.6: **missed** |",
 		"| 900/s | 300/s | 3.00 (3.00–3.00) | the earlier revision | ≥ 2: met |",
@@ -42,9 +41,9 @@ func TestKeyCostJudgesEachGoalByItsBase(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"| 2.10 (2.10–2.10) | no rule |\n",
-		"| 0.10 (0.10–0.10) | no rule, with a backlog |\n",
-		"| 900/s | 300/s | 0.33 (0.33–0.33) | no rule |\n",
+		"| 4.00 (2.00–6.00) |\n",
+		"| 0.10 (0.10–0.10), beside a backlog |\n",
+		"| 900/s | 300/s | 0.33 (0.33–0.33) |\n",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%s is missing in the manual's table:\n%s", want, &out)

@@ -10,9 +10,9 @@ import (
 )
 
 // reported lists the workloads whose results are in docs.
-var reported = []string{"sizes", "modes", "connections", "partitions", "edges", "retries", "producers", "keys", keyCost, "real", waits, cold}
+var reported = []string{"sizes", "connections", "partitions", "producers", "ids", "real", keyCost, deadLetters}
 
-// resultsOf returns the path of a workload's result files, without their extension.
+// resultsOf returns the path of a workload's results, without the extension.
 func resultsOf(root, what string) string {
 	return filepath.Join(root, "test", "results", "bench", what)
 }
@@ -23,10 +23,7 @@ type lines struct {
 	measured      []measurement
 	memory        []memory
 	real          []realRun
-	trips         []trips
 	costs         []costLine
-	waits         []waitLine
-	colds         []coldLine
 }
 
 // readLines reads a file that a run has written.
@@ -60,16 +57,10 @@ func (l *lines) add(line []byte) error {
 	switch kind.Workload {
 	case circumstancesOf:
 		return json.Unmarshal(line, &l.circumstances)
-	case idleConnections, idleProducers, knownKeys:
+	case idleConnections, idleProducers:
 		return appendLine(&l.memory, line)
-	case storeTrips:
-		return appendLine(&l.trips, line)
-	case keyCost:
+	case keyCost, deadLetters:
 		return appendLine(&l.costs, line)
-	case waits:
-		return appendLine(&l.waits, line)
-	case cold:
-		return appendLine(&l.colds, line)
 	case "real":
 		return appendLine(&l.real, line)
 	default:

@@ -1,24 +1,21 @@
 // Command bench compares Oncegate with the simplest possible Kafka proxy, which only reads
-// each frame and passes it on. Every subject runs in its own process, in front of a broker
+// each frame and passes it on. Oncegate is built as it is released.
+//
+// Every subject runs in its own process, in front of a broker
 // that answers at once. In each round, all subjects are measured in turn. The tables show
 // medians of the ratios between measurements of the same round.
 //
 //	go run ./test/bench              throughput, latency, CPU by batch size
-//	go run ./test/bench modes        track, stamp and the journal, compared closely
 //	go run ./test/bench connections  by connections, and memory of idle ones
 //	go run ./test/bench partitions   by partitions in a request
-//	go run ./test/bench edges        many connections to one partition, compression, low load
-//	go run ./test/bench retries      by the share of retries
 //	go run ./test/bench producers    memory by producer-partitions
-//	go run ./test/bench keys         topics with and without idempotency keys
-//	go run ./test/bench keycost      what keys cost real clients, near and far; see -rows and -profiles
-//	go run ./test/bench deadletters  what dead-letter= costs, without repeats and with a tenth
-//	go run ./test/bench waits        how long real clients wait for a distant Kafka, beside twins
-//	go run ./test/bench cold         how long the first messages to 100 and 1,000 partitions wait
 //	go run ./test/bench ids          an id in a header, and in a JSON value of 1 KB
 //	go run ./test/bench real         clients against real Kafka
-//	go run ./test/bench all          all of these, into test/results/bench, and then:
-//	go run ./test/bench report       tables and plots of docs/dev/measurements.md and of the .txt files there
+//	go run ./test/bench keycost      what ids cost real clients, near and far; see -rows and -profiles
+//	go run ./test/bench deadletters  what dead-letter= costs, without repeats and with a tenth
+//	go run ./test/bench all          all of these, into test/results/bench; "all real ids" only those; and then:
+//	go run ./test/bench report       the tables of docs/dev/measurements.md and docs/operating.md
+//	go run ./test/bench retries      by the share of retries
 //	go run ./test/bench compare      this tree with -revision, by benchstat
 //
 // To pin processes to CPUs, run it under taskset, and name the subjects' CPUs with
@@ -26,6 +23,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -59,8 +57,6 @@ func command(args []string) error {
 	switch what {
 	case "null":
 		return runNull(args)
-	case "iocopy":
-		return runReference(args, reference.Bytes)
 	case "frame":
 		return runReference(args, reference.Frames)
 	case "retained":
@@ -70,21 +66,7 @@ func command(args []string) error {
 	case "report":
 		return runReport(args)
 	}
-	return runBench(what, args)
-}
-
-// runAll measures all workloads whose results are in docs, and updates the pages.
-func runAll(args []string) error {
-	root, err := moduleFolder()
-	if err != nil {
-		return err
-	}
-	for _, what := range reported {
-		if err := runBench(what, append(slices.Clone(args), "-results", resultsOf(root, what))); err != nil {
-			return fmt.Errorf("%s: %w", what, err)
-		}
-	}
-	return runReport(nil)
+	return runBench(what, args, nil)
 }
 
 // runNull runs the null broker, in a process of its own.
@@ -132,10 +114,10 @@ type bench struct {
 	subjectNames string
 	rows         string
 	profiles     string // a folder
-	twins        twinChoices
 
 	dir      string // removed at the end
 	binary   string // of Oncegate
+	revision string // of the binary
 	null     *program
 	subjects []*subject
 	programs []*program // all that stopAll must end
@@ -145,12 +127,11 @@ type bench struct {
 var workloads = map[string]func(*bench) error{
 	"sizes": (*bench).runSizes, "connections": (*bench).runConnections, "partitions": (*bench).runPartitions,
 	"retries": (*bench).runRetries, "producers": (*bench).runProducers, "real": (*bench).runReal,
-	"modes": (*bench).runModes, "edges": (*bench).runEdges, "keys": (*bench).runKeys, "ids": (*bench).runIDs,
-	"compare": (*bench).runCompare, keyCost: (*bench).runKeyCost, waits: (*bench).runWaits, cold: (*bench).runCold,
-	deadLetters: (*bench).runDeadLetters,
+	"ids": (*bench).runIDs, "compare": (*bench).runCompare, keyCost: (*bench).runKeyCost, deadLetters: (*bench).runDeadLetters,
 }
 
-func runBench(what string, args []string) (err error) {
+// runBench runs one workload. If to is not nil, the run is for the manual.
+func runBench(what string, args []string, to *publication) (err error) {
 	workload := workloads[what]
 	if workload == nil {
 		return fmt.Errorf("there is no workload %q", what)
@@ -159,17 +140,12 @@ func runBench(what string, args []string) (err error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	rounds, duration := 7, 700*time.Millisecond
 	switch what {
-	case keyCost, deadLetters:
+	case "connections", "real": // their rounds are long
+		rounds = 5
+	case keyCost:
 		rounds, duration = 5, 3*time.Second // a backlog needs time to show
-	case waits:
-		rounds, duration = 1, time.Minute
-		b.twins.define(flags, "librdkafka,kafkajs,sarama,Java", "2,20,70,200", "none,lz4")
-		flags.IntVar(&b.twins.rate, "rate", 400, "messages a second of each producer, to one partition")
-		flags.IntVar(&b.twins.together, "together", 4, "how many cells run side by side")
-		flags.BoolVar(&b.twins.hot, "hot", true, "first let the JVM optimise Kafka, so that it keeps up with several cells; takes half a minute")
-	case cold:
-		rounds = 3
-		b.twins.define(flags, "Java,librdkafka", "5", "none")
+	case deadLetters:
+		rounds, duration = 5, 2*time.Second
 	}
 	flags.StringVar(&b.binary, "binary", "", "the Oncegate to measure; by default, it is built from this tree")
 	flags.IntVar(&b.rounds, "rounds", rounds, "how often each subject is measured")
@@ -180,10 +156,10 @@ func runBench(what string, args []string) (err error) {
 	flags.Float64Var(&b.openShare, "open", 0.5, "rate of the open loop, as a share of the frame proxy's rate in the closed loop; 0: no open loop")
 	flags.StringVar(&b.cpus, "subject-cpus", "", "CPUs that subjects are pinned to, as taskset -c takes them")
 	flags.StringVar(&b.compare, "revision", "", "for compare and keycost: the git revision to compare with")
-	flags.StringVar(&b.rows, "rows", "", "for keycost: only some of "+rowNames())
+	flags.StringVar(&b.rows, "rows", "", "for keycost: some of "+rowNames()+"; by default, all but large")
 	flags.StringVar(&b.profiles, "profiles", "", "for keycost: a folder that gets a CPU profile of each Oncegate")
-	flags.StringVar(&b.subjectNames, "subjects", "direct,iocopy,frame,retained,track,stamp,journal,haproxy,kafka-proxy", "the subjects to measure")
-	results := flags.String("results", "", "write NAME.txt and NAME.jsonl, a line for each measurement")
+	flags.StringVar(&b.subjectNames, "subjects", "direct,frame,retained,track,stamp,journal", "the subjects to measure")
+	results := flags.String("results", "", "write NAME.jsonl, a line for each measurement, if the run succeeds")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -197,19 +173,19 @@ func runBench(what string, args []string) (err error) {
 	if b.rounds < 1 || b.inFlight < 1 || b.conns < 1 || b.measure < 100*time.Millisecond {
 		return fmt.Errorf("-rounds, -in-flight and -connections must be at least 1, and -duration at least 100ms")
 	}
-	b.out, b.json = os.Stdout, json.NewEncoder(io.Discard)
-	if *results != "" {
-		keep, err := newResults(*results)
-		if err != nil {
-			return err
-		}
-		defer func() {
-			if e := keep.close(); err == nil {
-				err = e
-			}
-		}()
-		b.out, b.json = io.MultiWriter(os.Stdout, keep.text), json.NewEncoder(keep.lines)
+	switch {
+	case b.binary != "":
+		b.revision = "unknown"
+	case to != nil:
+		b.binary, b.revision = to.binary, to.revision
+	default:
+		b.revision = revision()
 	}
+	if to != nil {
+		*results = resultsOf(to.root, what)
+	}
+	var got bytes.Buffer
+	b.out, b.json = os.Stdout, json.NewEncoder(&got)
 	if b.dir, err = os.MkdirTemp("", "oncegate-bench-"); err != nil {
 		return err
 	}
@@ -217,7 +193,13 @@ func runBench(what string, args []string) (err error) {
 	if err := b.describe(what, args); err != nil {
 		return err
 	}
-	return workload(b)
+	if err := workload(b); err != nil || *results == "" {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(*results), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(*results+".jsonl", got.Bytes(), 0o644)
 }
 
 // circumstances is the first line of the results. It says how the figures were measured.
@@ -239,12 +221,9 @@ func (b *bench) describe(what string, args []string) error {
 	c := circumstances{
 		Workload: circumstancesOf,
 		Command:  "go run ./test/bench " + strings.Join(append([]string{what}, reproducible(args)...), " "),
-		Revision: revision(),
+		Revision: b.revision,
 		Machine:  fmt.Sprintf("%d cores (%s), Linux %s, %s", cores, model, strings.TrimSpace(string(kernel)), runtime.Version()),
 		Pinning:  fmt.Sprintf("load and broker run on CPUs %s, subjects are not pinned", cpusOf(os.Getpid())),
-	}
-	if b.binary != "" {
-		c.Revision = "unknown"
 	}
 	if b.cpus != "" {
 		c.Pinning = fmt.Sprintf("load and broker run on CPUs %s, subjects on %s", cpusOf(os.Getpid()), b.cpus)
@@ -256,11 +235,11 @@ func (b *bench) describe(what string, args []string) error {
 }
 
 // revision returns the measured commit, with "-dirty" if the sources differ from it.
-// Changes in docs don't count, since the bench itself makes them.
+// Changes in docs don't count, since they are made from the results.
 func revision() string {
 	commit, _ := exec.Command("git", "rev-parse", "--short=12", "HEAD").Output()
 	revision := strings.TrimSpace(string(commit))
-	if changed, _ := exec.Command("git", "status", "--porcelain", "--", ":/", ":/!docs", ":/!test/results").Output(); len(changed) > 0 {
+	if changed, _ := exec.Command("git", "status", "--porcelain", "--", ":/", ":/!docs", ":/!README.md", ":/!test/results").Output(); len(changed) > 0 {
 		revision += "-dirty"
 	}
 	return revision
@@ -328,33 +307,4 @@ func (b *bench) stopAll() {
 func (b *bench) stop() {
 	b.stopAll()
 	os.RemoveAll(b.dir)
-}
-
-// results holds the two files for -results.
-type results struct{ text, lines *os.File }
-
-func newResults(name string) (*results, error) {
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-		return nil, err
-	}
-	text, err := os.Create(name + ".txt")
-	if err != nil {
-		return nil, err
-	}
-	lines, err := os.Create(name + ".jsonl")
-	if err != nil {
-		text.Close()
-		return nil, err
-	}
-	fmt.Fprintf(text, "# %s\n\n```\n", filepath.Base(name))
-	return &results{text, lines}, nil
-}
-
-func (r *results) close() error {
-	fmt.Fprint(r.text, "```\n")
-	err := r.text.Close()
-	if e := r.lines.Close(); err == nil {
-		err = e
-	}
-	return err
 }

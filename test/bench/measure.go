@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/test/bench/load"
@@ -135,6 +136,9 @@ func (b *bench) interleave(workload string, l load.Load) (table, error) {
 	return t, nil
 }
 
+// timed are the subjects whose latency is measured in an open loop.
+var timed = []string{"direct", "track", "stamp"}
+
 // runSizes varies the size of batches. The goals are about its figures.
 func (b *bench) runSizes() error {
 	if err := b.startAll(b.subjectNames, b.conns); err != nil {
@@ -156,7 +160,9 @@ func (b *bench) runSizes() error {
 		if l.Rate == 0 { // there is no open loop without the frame proxy
 			continue
 		}
-		open, err := b.interleave("sizes", l)
+		latency := *b // the other subjects' figures are those at full load
+		latency.subjects = slices.DeleteFunc(slices.Clone(b.subjects), func(s *subject) bool { return !slices.Contains(timed, s.name) })
+		open, err := latency.interleave("sizes", l)
 		if err != nil {
 			return err
 		}

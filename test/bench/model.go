@@ -8,11 +8,10 @@ import (
 
 // model is a cost model of Oncegate, made from measurements.
 type model struct {
-	busy, half line    // CPU time of a request, at full load and at half of it
-	partition  float64 // µs for each further partition of a request
-	rest       float64 // bytes without any load
-	pair       float64 // bytes for each idle connection and its upstream connection
-	producer   float64 // bytes for each producer and partition
+	half     line    // CPU time of a request, at half of the full load
+	rest     float64 // bytes without any load
+	pair     float64 // bytes for each idle connection and its upstream connection
+	producer float64 // bytes for each producer and partition
 }
 
 // line is a cost that grows with a request's size, in microseconds.
@@ -35,33 +34,24 @@ func fit(bytes, cost []float64) line {
 	return line{request: (wy - slope*wx) / w, perByte: slope}
 }
 
-// modelOf returns the model of one of Oncegate's modes, track or stamp.
-func modelOf(subject string, all map[string]*lines) (model, error) {
+// modelled names the workloads that the model is made from.
+const modelled = "sizes connections producers"
+
+// modelOf returns the model for producers with idempotence.
+func modelOf(all map[string]*lines) (model, error) {
 	var m model
 	sizes := all["sizes"]
 	if len(sizes.sizes()) < 2 {
 		return m, fmt.Errorf("a cost model needs at least two sizes")
 	}
-	fitOf := func(of func(int) *table) line {
-		var bytes, cost []float64
-		for _, size := range sizes.sizes() {
-			t := of(size)
-			if c := t.median(t.index(subject), (*measurement).cpuPerRequest); c > 0 {
-				bytes, cost = append(bytes, float64(size)), append(cost, c)
-			}
+	var bytes, cost []float64
+	for _, size := range sizes.sizes() {
+		t := sizes.open(size)
+		if c := t.median(t.index("track"), (*measurement).cpuPerRequest); c > 0 {
+			bytes, cost = append(bytes, float64(size)), append(cost, c)
 		}
-		return fit(bytes, cost)
 	}
-	m.busy, m.half = fitOf(sizes.closed), fitOf(sizes.open)
-
-	counts := values(all["partitions"], func(m *measurement) int { return m.Partitions })
-	first, last := counts[0], counts[len(counts)-1]
-	cost := func(n int) float64 {
-		t := all["partitions"].table(func(m *measurement) bool { return m.Partitions == n })
-		return t.median(t.index(subject), (*measurement).cpuPerRequest)
-	}
-	more := float64(last - first)
-	m.partition = (cost(last) - cost(first) - m.busy.perByte*1024*more) / more
+	m.half = fit(bytes, cost)
 
 	for _, r := range all["connections"].memory {
 		if r.Subject == "track" {
@@ -74,21 +64,6 @@ func modelOf(subject string, all map[string]*lines) (model, error) {
 		}
 	}
 	return m, nil
-}
-
-func (m *model) print(out io.Writer, track, stamp *model) {
-	fmt.Fprintln(out, "| cost | batches with a producer id (*track*) | without (*stamp*) |\n|---|---|---|")
-	row := func(name, format string, of func(*model) float64) {
-		fmt.Fprintf(out, "| %s | "+format+" | "+format+" |\n", name, of(track), of(stamp))
-	}
-	row("CPU time per request, at full load", "%.1f µs", func(m *model) float64 { return m.busy.request })
-	row("plus, for each MiB of the request", "%.0f µs", func(m *model) float64 { return m.busy.perByte * (1 << 20) })
-	row("CPU time per request, at half of that load", "%.1f µs", func(m *model) float64 { return m.half.request })
-	row("plus, for each MiB of the request", "%.0f µs", func(m *model) float64 { return m.half.perByte * (1 << 20) })
-	row("CPU time for each further partition in a request, without its bytes", "%.2f µs", func(m *model) float64 { return m.partition })
-	row("memory without any load", "%.0f MiB", func(m *model) float64 { return m.rest / (1 << 20) })
-	row("memory for an idle connection and its upstream connection", "%.1f KiB", func(m *model) float64 { return m.pair / (1 << 10) })
-	row("memory for each producer and partition", "%.0f bytes", func(m *model) float64 { return m.producer })
 }
 
 // service is the load of one sidecar.
@@ -125,3 +100,12 @@ func (m *model) sizing(out io.Writer) {
 }
 
 func roundUp(v, unit float64) float64 { return math.Ceil(v/unit) * unit }
+
+func writeSizing(out io.Writer, all map[string]*lines) error {
+	m, err := modelOf(all)
+	if err != nil {
+		return err
+	}
+	m.sizing(out)
+	return nil
+}

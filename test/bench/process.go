@@ -131,18 +131,3 @@ func cpusOf(pid int) string {
 	}
 	return "unknown"
 }
-
-// machineTime is the time of all CPUs since the machine's start, in ticks.
-type machineTime struct{ all, idle float64 }
-
-func readMachineTime() (t machineTime) {
-	text, _ := os.ReadFile("/proc/stat")
-	var user, nice, system, idle, iowait, irq, softirq, steal float64
-	fmt.Sscanf(string(text), "cpu %f %f %f %f %f %f %f %f", &user, &nice, &system, &idle, &iowait, &irq, &softirq, &steal)
-	return machineTime{all: user + nice + system + idle + iowait + irq + softirq + steal, idle: idle + iowait}
-}
-
-// busySince returns the share of the time in which the CPUs had work.
-func (t machineTime) busySince(before machineTime) float64 {
-	return 1 - (t.idle-before.idle)/max(1, t.all-before.all)
-}

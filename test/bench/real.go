@@ -101,7 +101,7 @@ func (b *bench) runReal() error {
 			}
 		}
 	}
-	return writeReal(b.out, done)
+	return writeThroughput(b.out, map[string]*lines{"real": done})
 }
 
 // franzGo sends with franz-go, in this process.

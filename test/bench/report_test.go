@@ -19,11 +19,6 @@ func TestPerformanceIsCurrent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Plots are drawn from the same results.
-	dir := t.TempDir()
-	if err := plotAll(all, dir); err != nil {
-		t.Fatal(err)
-	}
 	for page, blocks := range pages {
 		text, err := os.ReadFile(filepath.Join(root, "docs", page))
 		if err != nil {
@@ -37,13 +32,6 @@ func TestPerformanceIsCurrent(t *testing.T) {
 		if _, err := blocks.renew(bytes.Replace(text, []byte(":end -->"), nil, 1), all); err == nil {
 			t.Error("a document without its marks is accepted")
 		}
-		for _, file := range bytes.Split(text, []byte("]("))[1:] {
-			target, _, _ := strings.Cut(string(file), ")")
-			name, svg := strings.CutSuffix(filepath.Base(target), ".svg")
-			if drawn, err := os.ReadFile(filepath.Join(dir, name+".svg")); svg && (err != nil || !bytes.Contains(drawn, []byte("<path"))) {
-				t.Errorf("results/%s.svg is shown, but not drawn: %v", name, err)
-			}
-		}
 	}
 }
 
@@ -54,21 +42,29 @@ func TestFit(t *testing.T) {
 	}
 }
 
-func TestGoalVerdicts(t *testing.T) {
-	s := sample([2]float64{97e6, 48.5e6})
-	for _, c := range []struct {
-		goal goal
-		size int
-		want string
-	}{
-		{goal{subject: "track", base: "frame", of: (*measurement).bytesPerSecond, limit: 0.98, least: true}, 1, "0.97 (0.97–0.97), **missed**"},
-		{goal{subject: "track", base: "frame", of: (*measurement).bytesPerSecond, limit: 0.95, least: true}, 1, "0.97 (0.97–0.97), met"},
-		{goal{subject: "track", base: "frame", of: (*measurement).bytesPerSecond, limit: 0.95}, 1, "0.97 (0.97–0.97), **missed**"},
-		{goal{subject: "track", base: "frame", of: (*measurement).bytesPerSecond, limit: 0.95, sizes: []int{2}}, 1, "0.97 (0.97–0.97)"},
-		{goal{subject: "track", base: "haproxy", of: (*measurement).bytesPerSecond, limit: 0.95}, 1, "not measured"},
-	} {
-		if got := c.goal.met(&s, c.size); got != c.want {
-			t.Errorf("%+v: %s, want %s", c.goal, got, c.want)
+// A table without results says so, and keeps no figure of an earlier run.
+func TestMissingResultsLeaveNoFigures(t *testing.T) {
+	const begin, end = "<!-- bench:sizing:begin -->\n", "<!-- bench:sizing:end -->"
+	got, err := pages["operating.md"].renew([]byte(begin+"| 27 MiB |\n"+end), map[string]*lines{"sizes": {}})
+	if want := begin + "The results are missing: run `go run ./test/bench all connections producers`.\n" + end; err != nil || string(got) != want {
+		t.Errorf("%s, %v", got, err)
+	}
+}
+
+func TestLargeBatchesAreComparedWithRetainedFrames(t *testing.T) {
+	got := &lines{}
+	for _, size := range []int{16 << 10, 1 << 20} {
+		for name, bytes := range map[string]int64{"frame": 100, "retained": 80, "track": 60} {
+			got.measured = append(got.measured, measurement{Subject: name, Loop: "closed", BatchBytes: size, Bytes: bytes, Seconds: 1})
+		}
+	}
+	var out strings.Builder
+	if err := writeReference(&out, map[string]*lines{"sizes": got}); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"| 16 KiB | `frame` | 0.60 ", "| 1 MiB | `retained` | 0.75 "} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%s is missing in:\n%s", want, &out)
 		}
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 
 	"github.com/oncegate/oncegate/test/clients"
 )
@@ -25,24 +24,17 @@ type sender struct {
 	answers *bufio.Reader
 }
 
-// The libraries. All have a pacer, and the first two have a sender.
+// The libraries that have a sender.
 const (
 	java       = "Java"
 	librdkafka = "librdkafka"
-	kafkajs    = "kafkajs"
-	sarama     = "sarama"
 )
 
 func (b *bench) startSender(library string) (*sender, error) {
-	cmd, err := b.clientCommand(library, "Sender")
+	cmd, err := senderCommand(library)
 	if err != nil {
 		return nil, err
 	}
-	return b.startClient(cmd)
-}
-
-// startClient starts a program that takes jobs and answers them, line by line.
-func (b *bench) startClient(cmd *exec.Cmd) (*sender, error) {
 	jobs, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -62,34 +54,21 @@ func (b *bench) startClient(cmd *exec.Cmd) (*sender, error) {
 	return &sender{p, jobs, bufio.NewReader(answers)}, nil
 }
 
-// clientCommand returns the command for a library's program in the folder senders. name is Sender
-// or Pacer.
-func (b *bench) clientCommand(library, name string) (*exec.Cmd, error) {
+// senderCommand returns the command for a library's program in the folder senders.
+func senderCommand(library string) (*exec.Cmd, error) {
 	root, err := moduleFolder()
 	if err != nil {
 		return nil, err
 	}
 	sources := filepath.Join(root, "test", "bench", "senders")
-	script := filepath.Join(sources, strings.ToLower(name))
-	switch library {
-	case java:
+	if library == java {
 		dir, err := clients.Java.Installed()
 		// On a small machine, the optimising compiler would take a core for minutes.
 		return exec.Command("java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-			"-cp", filepath.Join(dir, "jars", "*"), filepath.Join(sources, name+".java")), err
-	case kafkajs:
-		dir, err := clients.KafkaJS.Installed()
-		cmd := exec.Command("node", script+".js")
-		cmd.Env = append(os.Environ(), "NODE_PATH="+filepath.Join(dir, "node_modules"))
-		return cmd, err
-	case sarama:
-		binary := filepath.Join(b.dir, name)
-		build := exec.Command("go", "build", "-o", binary, script)
-		build.Dir, build.Stderr = root, os.Stderr
-		return exec.Command(binary), build.Run()
+			"-cp", filepath.Join(dir, "jars", "*"), filepath.Join(sources, "Sender.java")), err
 	}
 	dir, err := clients.Librdkafka.Installed()
-	return exec.Command(filepath.Join(dir, "venv", "bin", "python"), script+".py"), err
+	return exec.Command(filepath.Join(dir, "venv", "bin", "python"), filepath.Join(sources, "sender.py")), err
 }
 
 // send runs one job, and returns a line with its figures.

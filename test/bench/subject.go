@@ -28,22 +28,14 @@ type subject struct {
 	addr string
 }
 
-// errMissing means that a program isn't installed.
-type errMissing string
-
-func (e errMissing) Error() string { return string(e) }
-
 func allSubjects() []*subject {
 	return []*subject{
 		{name: "direct", start: func(_ *bench, upstream string) (*program, string, error) { return nil, upstream, nil }},
-		{name: "iocopy", start: startReference("iocopy")},
 		{name: "frame", start: startReference("frame")},
 		{name: "retained", start: startReference("retained")},
 		{name: "track", rewrites: true, dedups: true, start: startNewOncegate},
 		{name: "stamp", rewrites: true, dedups: true, plain: true, start: startNewOncegate},
 		{name: "journal", rewrites: true, dedups: true, plain: true, start: startJournaling},
-		{name: "haproxy", start: startHAProxy},
-		{name: "kafka-proxy", rewrites: true, start: startKafkaProxy},
 	}
 }
 
@@ -63,15 +55,11 @@ func choose(all []*subject, names string) ([]*subject, error) {
 	return chosen, nil
 }
 
-// startSubjects starts all subjects that are installed.
+// startSubjects starts the subjects, and waits until they are ready.
 func (b *bench) startSubjects(subjects []*subject, upstream string) error {
 	for _, s := range subjects {
 		var err error
 		s.proc, s.addr, err = s.start(b, upstream)
-		if missing, ok := err.(errMissing); ok {
-			fmt.Fprintf(b.out, "%s is not measured: %s\n", s.name, missing)
-			continue
-		}
 		if err == nil && s.proc != nil {
 			b.programs = append(b.programs, s.proc)
 			err = s.proc.ready(s.addr, null.Topic)
@@ -161,7 +149,7 @@ func startOncegate(b *bench, binary, upstream string, settings ...string) (*prog
 	return p, addr, err
 }
 
-// buildOncegate builds Oncegate from the sources in a folder.
+// buildOncegate builds Oncegate from the sources in a folder, as their release would be built.
 func (b *bench) buildOncegate(tree string) (string, error) {
 	dir, err := os.MkdirTemp(b.dir, "build-")
 	if err != nil {
@@ -173,15 +161,23 @@ func (b *bench) buildOncegate(tree string) (string, error) {
 			return "", err
 		}
 	}
-	args := []string{"build", "-trimpath", "-o", binary}
+	const script = "packaging/build.sh"
+	cmd := exec.Command("sh", script, binary, "bench", "unknown")
+	if _, err := os.Stat(filepath.Join(tree, script)); err != nil { // a revision from before the script
+		cmd = exec.Command("go", "build", "-trimpath", "-o", binary, "./cmd/oncegate")
+	}
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if b.profiles != "" {
 		overlay, err := withProfiler(tree, dir)
 		if err != nil {
 			return "", err
 		}
-		args = append(args, overlay)
+		flags, err := exec.Command("go", "env", "GOFLAGS").Output()
+		if err != nil {
+			return "", err
+		}
+		cmd.Env = append(cmd.Env, fmt.Sprintf("GOFLAGS=%s %s", bytes.TrimSpace(flags), overlay))
 	}
-	cmd := exec.Command("go", append(args, "./cmd/oncegate")...)
 	cmd.Dir = tree
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building oncegate: %w\n%s", err, out)
@@ -214,49 +210,4 @@ func (b *bench) checkOut(revision string) (tree string, err error) {
 		}
 	}
 	return tree, nil
-}
-
-func startHAProxy(b *bench, upstream string) (*program, string, error) {
-	// Debian installs it in a folder that is only in root's PATH.
-	binary, err := exec.LookPath("haproxy")
-	if err != nil {
-		if binary, err = exec.LookPath("/usr/sbin/haproxy"); err != nil {
-			return nil, "", errMissing("there is no haproxy (Debian package haproxy)")
-		}
-	}
-	addr, err := freeAddress(1)
-	if err != nil {
-		return nil, "", err
-	}
-	file := filepath.Join(b.dir, "haproxy.cfg")
-	config := fmt.Sprintf(`global
-    maxconn 4000
-defaults
-    mode tcp
-    timeout connect 10s
-    timeout client 10m
-    timeout server 10m
-listen kafka
-    bind %s
-    server broker %s
-`, addr, upstream)
-	if err := os.WriteFile(file, []byte(config), 0o644); err != nil {
-		return nil, "", err
-	}
-	p, err := run(exec.Command(binary, "-db", "-f", file), b.cpus)
-	return p, addr, err
-}
-
-func startKafkaProxy(b *bench, upstream string) (*program, string, error) {
-	binary, err := exec.LookPath("kafka-proxy")
-	if err != nil {
-		return nil, "", errMissing("there is no kafka-proxy in PATH (github.com/grepplabs/kafka-proxy, go build)")
-	}
-	addr, err := freeAddress(2)
-	if err != nil {
-		return nil, "", err
-	}
-	cmd := exec.Command(binary, "server", "--bootstrap-server-mapping", upstream+","+addr, "--http-disable", "--log-level", "error")
-	p, err := run(cmd, b.cpus)
-	return p, addr, err
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"text/tabwriter"
 )
 
@@ -68,9 +67,13 @@ func (t *table) ratio(i, base int, of figure) string {
 
 // print writes a line for each subject.
 func (t *table) print(out io.Writer) error {
-	direct, frame := t.index("direct"), t.index("frame")
+	if len(t.subjects) == 0 {
+		return nil
+	}
+	direct, name := t.index("direct"), referenceFor(t.rows[0][0].BatchBytes)
+	frame := t.index(name)
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "\t\t\tto direct\tto the frame proxy\t\t\t\tCPU\t\tpeak")
+	fmt.Fprintf(w, "\t\t\tto direct\tto %s\t\t\t\tCPU\t\tpeak\n", name)
 	fmt.Fprintln(w, "\tMB/s\trequests/s\tthroughput\tthroughput\tp50\tp99\tCPU/GB\ts/GB\tµs/request\tMiB\tp50 µs\tp99 µs")
 	for i, s := range t.subjects {
 		rate := (*measurement).bytesPerSecond
@@ -85,13 +88,4 @@ func (t *table) print(out io.Writer) error {
 		fmt.Fprintf(w, "\t%.0f\t%.0f\n", t.median(i, (*measurement).p50), t.median(i, (*measurement).p99))
 	}
 	return w.Flush()
-}
-
-// goals compares the ratios for batches of one size with the goals for the closed loop.
-func (t *table) goals(out io.Writer, size int) {
-	for _, g := range slices.Concat(goals, modeGoals) {
-		if !g.open && t.index(g.subject) >= 0 && t.index(g.base) >= 0 {
-			fmt.Fprintf(out, "%s: %s\n", strings.TrimSpace(g.what+" "+g.asked()), g.met(t, size))
-		}
-	}
 }

@@ -38,7 +38,7 @@ func TestRatiosAreOfTheSameRound(t *testing.T) {
 	if got := s.median(1, (*measurement).bytesPerSecond); got != 75e6 {
 		t.Error(got)
 	}
-	if got := s.ratio(2, s.index("haproxy"), (*measurement).p99); got != "–" {
+	if got := s.ratio(2, s.index("retained"), (*measurement).p99); got != "–" {
 		t.Errorf("a ratio to a subject that isn't measured: %s", got)
 	}
 }
@@ -102,26 +102,21 @@ func TestCPUAndMemory(t *testing.T) {
 }
 
 func TestUnknownNames(t *testing.T) {
-	for _, args := range [][]string{{"nothing"}, {"sizes", "-subjects", "frame,other"}, {"-sizes", "x"}, {"-rounds", "0"}, {"null", "127.0.0.1:0"}, {"frame"}, {"compare"}, {"compare", "-revision", "no-such-revision"}} {
+	for _, args := range [][]string{{"nothing"}, {"all", "nothing"}, {"sizes", "-subjects", "frame,other"}, {"-sizes", "x"}, {"-rounds", "0"}, {"null", "127.0.0.1:0"}, {"frame"}, {"compare"}, {"compare", "-revision", "no-such-revision"}} {
 		if err := command(args); err == nil {
 			t.Errorf("%v is accepted", args)
 		}
 	}
 }
 
-// The results are valid Markdown.
-func TestResults(t *testing.T) {
-	name := t.TempDir() + "/some/name"
-	r, err := newResults(name)
-	if err != nil {
-		t.Fatal(err)
+// A run that fails writes no results, which the report would take for whole ones.
+func TestFailedRunLeavesNoResults(t *testing.T) {
+	name := t.TempDir() + "/sizes"
+	if err := command([]string{"sizes", "-subjects", "other", "-results", name}); err == nil {
+		t.Error("an unknown subject is accepted")
 	}
-	if err := r.close(); err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile(name + ".txt")
-	if err != nil || string(text) != "# name\n\n```\n```\n" {
-		t.Errorf("%q, %v", text, err)
+	if _, err := os.Stat(name + ".jsonl"); err == nil {
+		t.Error("there are results")
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 // runPartitions varies the number of partitions in a request. Each has 1 KiB.
 func (b *bench) runPartitions() error {
 	most := 64
-	if err := b.startAll("direct,frame,track,stamp,journal", b.conns*most); err != nil {
+	if err := b.startAll("frame,track,stamp", b.conns*most); err != nil {
 		return err
 	}
 	for _, n := range []int{1, 4, 16, most} {
@@ -33,7 +33,7 @@ func (b *bench) runPartitions() error {
 
 // runRetries varies the share of requests that are retries.
 func (b *bench) runRetries() error {
-	if err := b.startAll("direct,frame,track", b.conns); err != nil {
+	if err := b.startAll("direct,frame,retained,track", b.conns); err != nil {
 		return err
 	}
 	for _, size := range b.sizes {
@@ -63,18 +63,15 @@ func (b *bench) runConnections() error {
 	if err != nil {
 		return err
 	}
-	measure, rounds := b.measure, b.rounds
+	measure := b.measure
 	for _, n := range []int{10, 100, 1_000, 10_000} {
 		// Many connections need time to connect, and to send one request each.
 		b.measure = max(measure, time.Duration(n)*300*time.Microsecond)
-		if n > 1000 {
-			b.rounds = min(rounds, 3)
-		}
 		if n > most {
 			fmt.Fprintf(b.out, "\n%d connections need more open files than allowed (ulimit -Hn): measuring %d instead\n", n, most)
 			n = most
 		}
-		if err := b.startAll("direct,frame,track,stamp", sharedPartitions); err != nil {
+		if err := b.startAll("frame,track,stamp", sharedPartitions); err != nil {
 			return err
 		}
 		if err := b.idle(n); err != nil {

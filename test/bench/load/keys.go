@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/test/raw"
@@ -45,36 +44,4 @@ func (t *template) renewKeys() {
 		}
 	}
 	wire.SealBatch(t.frame[t.batches[0].at:][:t.size])
-}
-
-// Send sends so many batches with new keys, one after the other, without a producer id. It
-// returns the median time that an answer took.
-func Send(l Load, batches int) (time.Duration, error) {
-	l.Connections, l.Plain = 1, true
-	producers, err := l.connect()
-	defer Held(producers).Close()
-	if err != nil {
-		return 0, err
-	}
-	p := producers[0]
-	var took []time.Duration
-	p.conn.SetDeadline(time.Now().Add(10 * time.Minute))
-	in := &frames{conn: p.conn, buf: make([]byte, 4<<10)}
-	for n := range int32(batches) {
-		p.prepare(n, int64(n))
-		began := time.Now()
-		if _, err := p.conn.Write(p.template.frame); err != nil {
-			return 0, err
-		}
-		frame, err := in.next()
-		if err == nil {
-			err = p.check(flight{correlation: n, batch: int64(n)}, frame)
-		}
-		if err != nil {
-			return 0, err
-		}
-		took = append(took, time.Since(began))
-	}
-	slices.Sort(took)
-	return took[batches/2], nil
 }

@@ -30,7 +30,6 @@ type Load struct {
 	Partitions  int  // in each request
 	Keys        int  // if it is set, a request has one batch of so many records, each with a new key
 	Orders      bool // with Keys: each value is an Order
-	Compressed  bool // a request has one compressed batch; BatchBytes is its size before that
 	// Retries is the share of requests, from 0 to 1, that repeat a batch which
 	// was answered before.
 	Retries float64

@@ -64,8 +64,6 @@ func (l *Load) newProducer(addr string, n int) (*producer, error) {
 		p.template, err = newOrdersTemplate(l.Topic, n, l.Keys, pid)
 	case l.Keys > 0:
 		p.template, err = newKeyedTemplate(l.Topic, n, l.Keys, pid)
-	case l.Compressed:
-		p.template, err = newCompressedTemplate(l.Topic, n, l.BatchBytes, pid)
 	default:
 		p.template, err = newTemplate(l.Topic, n*l.Partitions, l.Partitions, l.BatchBytes, pid)
 	}

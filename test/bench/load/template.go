@@ -54,15 +54,6 @@ func newTemplate(topic string, first, partitions, size int, pid int64) (*templat
 	return templateOf(raw.Batch{Topic: topic, Partition: int32(first), PID: pid, Values: values}, partitions)
 }
 
-// newCompressedTemplate makes a request with one compressed batch, which had the given size before.
-func newCompressedTemplate(topic string, partition, size int, pid int64) (*template, error) {
-	values, err := valuesFor(size, max(1, size/1024))
-	if err != nil {
-		return nil, err
-	}
-	return templateOf(raw.Batch{Topic: topic, Partition: int32(partition), PID: pid, Values: values, Snappy: true}, 1)
-}
-
 // templateOf makes a request with a batch like first for each of so many partitions.
 func templateOf(first raw.Batch, partitions int) (*template, error) {
 	if first.PID < 0 {

@@ -41,12 +41,6 @@ func Serve(l net.Listener, target string, pass Pass) error {
 	}
 }
 
-// Bytes copies with io.Copy, which splices on Linux.
-func Bytes(dst, src net.Conn) error {
-	_, err := io.Copy(dst, src)
-	return err
-}
-
 const maxFrame = 256 << 20
 
 // Frames is the frame proxy. It reads each frame into a buffer, and writes it to dst. The

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // All proxies pass on requests and answers, also frames that are larger than their buffer.
 func TestPass(t *testing.T) {
-	for name, pass := range map[string]Pass{"bytes": Bytes, "frames": Frames, "retained": Retained} {
+	for name, pass := range map[string]Pass{"frames": Frames, "retained": Retained} {
 		t.Run(name, func(t *testing.T) {
 			b, err := null.Start("127.0.0.1:0", 8)
 			if err != nil {

@@ -1,0 +1,158 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+)
+
+// writeLatency writes what Oncegate adds to the median request, with the null broker.
+func writeLatency(out io.Writer, all map[string]*lines) error {
+	fmt.Fprint(out, "| batch | without Oncegate | with Oncegate, idempotence on | with Oncegate, idempotence off |\n|---|---|---|---|\n")
+	l := all["sizes"]
+	for _, size := range l.sizes() {
+		open := l.open(size)
+		fmt.Fprintf(out, "| %s |", sizeName(size))
+		for _, name := range []string{"direct", "track", "stamp"} {
+			fmt.Fprintf(out, " %.1f ms |", open.median(open.index(name), (*measurement).p50)/1e3)
+		}
+		fmt.Fprintln(out)
+	}
+	return nil
+}
+
+// writeThroughput writes the messages per second of each client, with real Kafka.
+func writeThroughput(out io.Writer, all map[string]*lines) error {
+	fmt.Fprint(out, "| client | idempotence | messages/s without Oncegate | messages/s with Oncegate | ratio |\n|---|---|---|---|---|\n")
+	runs := all["real"].real
+	var clients []string
+	for _, r := range runs {
+		if !slices.Contains(clients, r.Client) {
+			clients = append(clients, r.Client)
+		}
+	}
+	for _, client := range clients {
+		for _, plain := range []bool{false, true} {
+			rates := make(map[string][]float64)
+			for _, r := range runs {
+				if r.Client == client && r.Plain == plain {
+					rates[r.Subject] = append(rates[r.Subject], r.rate())
+				}
+			}
+			idempotence := "on"
+			if plain {
+				idempotence = "off"
+			}
+			ratio := spread(rates["track"], rates["direct"]) // before middle sorts them
+			fmt.Fprintf(out, "| %s | %s | %.0f | %.0f | %s |\n", client, idempotence, middle(rates["direct"]), middle(rates["track"]), ratio)
+		}
+	}
+	return nil
+}
+
+// writeReference compares Oncegate at full load with the reference for each size of batches.
+func writeReference(out io.Writer, all map[string]*lines) error {
+	fmt.Fprint(out, "| batch | reference | throughput, *track* | *stamp* | CPU time, *track* | *stamp* | throughput of *stamp* with `STATE_DIR`, to that without |\n|---|---|---|---|---|---|---|\n")
+	for _, size := range all["sizes"].sizes() {
+		t, base := all["sizes"].closed(size), referenceFor(size)
+		fmt.Fprintf(out, "| %s | `%s` |", sizeName(size), base)
+		for _, of := range []figure{(*measurement).bytesPerSecond, (*measurement).cpuPerGB} {
+			for _, name := range []string{"track", "stamp"} {
+				fmt.Fprintf(out, " %s |", t.ratio(t.index(name), t.index(base), of))
+			}
+		}
+		fmt.Fprintf(out, " %s |\n", t.ratio(t.index("journal"), t.index("stamp"), (*measurement).bytesPerSecond))
+	}
+	return nil
+}
+
+// spread returns the quotient of the medians, with the lowest and the highest ratio of a round.
+func spread(a, b []float64) string {
+	var ratios []float64
+	for i := range min(len(a), len(b)) {
+		ratios = append(ratios, a[i]/b[i])
+	}
+	if len(ratios) == 0 {
+		return "not measured"
+	}
+	slices.Sort(ratios)
+	return fmt.Sprintf("%.2f (%.2f–%.2f)", middle(slices.Clone(a))/middle(slices.Clone(b)), ratios[0], ratios[len(ratios)-1])
+}
+
+func writeConnections(out io.Writer, all map[string]*lines) error {
+	l := all["connections"]
+	fmt.Fprint(out, "| connections | KiB for each idle one, *track* |"+growthHead+"|---|---|"+growthRule)
+	for _, n := range values(l, func(m *measurement) int { return m.Connections }) {
+		i := slices.IndexFunc(l.memory, func(m memory) bool { return m.Count == n && m.Subject == "track" })
+		if i < 0 {
+			return fmt.Errorf("the memory of %d connections is not measured", n)
+		}
+		fmt.Fprintf(out, "| %d | %.0f |", n, l.memory[i].each()/1024)
+		writeGrowth(out, l.table(func(m *measurement) bool { return m.Connections == n }))
+	}
+	return nil
+}
+
+func writePartitions(out io.Writer, all map[string]*lines) error {
+	l := all["partitions"]
+	fmt.Fprint(out, "| partitions in a request |"+growthHead+"|---|"+growthRule)
+	for _, n := range values(l, func(m *measurement) int { return m.Partitions }) {
+		fmt.Fprintf(out, "| %d |", n)
+		writeGrowth(out, l.table(func(m *measurement) bool { return m.Partitions == n }))
+	}
+	return nil
+}
+
+const (
+	growthHead = " CPU µs for a request, `frame` | *track* | *stamp* | throughput to `frame`, *track* | *stamp* |\n"
+	growthRule = "---|---|---|---|---|\n"
+)
+
+// writeGrowth ends a row with the columns of growthHead.
+func writeGrowth(out io.Writer, t *table) {
+	for _, name := range []string{"frame", "track", "stamp"} {
+		if i := t.index(name); i >= 0 {
+			fmt.Fprintf(out, " %.0f |", t.median(i, (*measurement).cpuPerRequest))
+		} else {
+			fmt.Fprint(out, " – |")
+		}
+	}
+	for _, name := range []string{"track", "stamp"} {
+		fmt.Fprintf(out, " %s |", t.ratio(t.index(name), t.index("frame"), (*measurement).bytesPerSecond))
+	}
+	fmt.Fprintln(out)
+}
+
+func writeProducers(out io.Writer, all map[string]*lines) error {
+	fmt.Fprint(out, "| producers × partitions | MiB before | MiB after | bytes each |\n|---|---|---|---|\n")
+	for _, m := range all["producers"].memory {
+		if m.Subject == "track" {
+			fmt.Fprintf(out, "| %d | %.1f | %.1f | %.0f |\n", m.Count, mib(m.Rest), mib(m.After), m.each())
+		}
+	}
+	return nil
+}
+
+// writeRuns writes how each of the figures was measured.
+func writeRuns(out io.Writer, all map[string]*lines) error {
+	fmt.Fprint(out, "| command | revision | machine | load average before |\n|---|---|---|---|\n")
+	var machines []string
+	for _, what := range reported {
+		if all[what] == nil {
+			continue
+		}
+		c := all[what].circumstances
+		m := c.Machine + "; " + c.Pinning
+		if !slices.Contains(machines, m) {
+			machines = append(machines, m)
+		}
+		lastMinute, _, _ := strings.Cut(c.Load, " ")
+		fmt.Fprintf(out, "| `%s` | %s | %d | %s |\n", c.Command, c.Revision, slices.Index(machines, m)+1, lastMinute)
+	}
+	fmt.Fprintln(out)
+	for i, m := range machines {
+		fmt.Fprintf(out, "%d. %s.\n", i+1, m)
+	}
+	return nil
+}
