@@ -88,8 +88,9 @@ var pages = map[string]blocks{
 		"connections": {writeConnections, "connections"},
 		"partitions":  {writePartitions, "partitions"},
 		"producers":   {writeProducers, "producers"},
-		"runs":        {writeRuns, ""},
+		"machines":    {writeMachines, ""},
 	},
+	"../test/results/bench/runs.txt": {"runs": {writeRuns, ""}},
 }
 
 // renew returns the document with all blocks generated again. A block whose results are missing

@@ -136,23 +136,24 @@ func writeProducers(out io.Writer, all map[string]*lines) error {
 
 // writeRuns writes how each of the figures was measured.
 func writeRuns(out io.Writer, all map[string]*lines) error {
-	fmt.Fprint(out, "| command | revision | machine | load average before |\n|---|---|---|---|\n")
+	fmt.Fprint(out, "| command | revision | load average before |\n|---|---|---|\n")
+	for _, what := range reported {
+		if l := all[what]; l != nil {
+			lastMinute, _, _ := strings.Cut(l.circumstances.Load, " ")
+			fmt.Fprintf(out, "| `%s` | %s | %s |\n", l.circumstances.Command, l.circumstances.Revision, lastMinute)
+		}
+	}
+	return nil
+}
+
+// writeMachines names each machine that has measured something.
+func writeMachines(out io.Writer, all map[string]*lines) error {
 	var machines []string
 	for _, what := range reported {
-		if all[what] == nil {
-			continue
+		if l := all[what]; l != nil && !slices.Contains(machines, l.circumstances.Machine) {
+			machines = append(machines, l.circumstances.Machine)
+			fmt.Fprintf(out, "Measured on %s.\n", l.circumstances.Machine)
 		}
-		c := all[what].circumstances
-		m := c.Machine + "; " + c.Pinning
-		if !slices.Contains(machines, m) {
-			machines = append(machines, m)
-		}
-		lastMinute, _, _ := strings.Cut(c.Load, " ")
-		fmt.Fprintf(out, "| `%s` | %s | %d | %s |\n", c.Command, c.Revision, slices.Index(machines, m)+1, lastMinute)
-	}
-	fmt.Fprintln(out)
-	for i, m := range machines {
-		fmt.Fprintf(out, "%d. %s.\n", i+1, m)
 	}
 	return nil
 }
