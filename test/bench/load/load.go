@@ -61,7 +61,7 @@ var ErrNoAnswer = errors.New("no request was answered")
 // Run runs the load. An error means that the subject of the benchmark did something
 // wrong.
 func Run(l Load) (Result, error) {
-	producers, err := l.connect()
+	producers, err := l.connect(nil)
 	defer func() {
 		for _, p := range producers {
 			if p != nil {
@@ -128,8 +128,9 @@ func (l *Load) sum(producers []*producer) (Result, error) {
 	return r, nil
 }
 
-// connect returns all producers, connected and ready to send.
-func (l *Load) connect() ([]*producer, error) {
+// connect returns all producers, connected and ready to send. If first is not nil, each
+// does that as soon as it is connected.
+func (l *Load) connect(first func(*producer) error) ([]*producer, error) {
 	addr := l.Addr
 	if l.Advertised {
 		var err error
@@ -143,7 +144,9 @@ func (l *Load) connect() ([]*producer, error) {
 	for i := range producers {
 		dialing.Go(func() error {
 			p, err := l.newProducer(addr, i)
-			producers[i] = p
+			if producers[i] = p; err == nil && first != nil {
+				return first(p)
+			}
 			return err
 		})
 	}

@@ -21,14 +21,12 @@ func (h Held) Close() {
 
 // Hold opens connections, sends one request on each, and leaves them open.
 func Hold(l Load) (Held, error) {
-	producers, err := l.connect()
+	// Each sends at once, since Oncegate closes a connection whose first request takes too long.
+	producers, err := l.connect(func(p *producer) error {
+		p.conn.SetDeadline(time.Now().Add(time.Minute))
+		return p.exchange(&frames{conn: p.conn, buf: make([]byte, 4<<10)}, 0)
+	})
 	held := Held(producers)
-	for _, p := range producers {
-		if err == nil {
-			p.conn.SetDeadline(time.Time{})
-			err = p.exchange(&frames{conn: p.conn, buf: make([]byte, 4<<10)}, 0)
-		}
-	}
 	if err != nil {
 		held.Close()
 		return nil, err
@@ -53,7 +51,7 @@ func (p *producer) exchange(in *frames, n int32) error {
 // Touch sends one batch from each of n producers. Their ids are first, first+1 and so on;
 // the null broker accepts them, though it hasn't issued them.
 func Touch(l Load, n int, first int64) error {
-	producers, err := l.connect()
+	producers, err := l.connect(nil)
 	defer Held(producers).Close()
 	if err != nil {
 		return err
