@@ -157,7 +157,7 @@ func mib(n int64) float64 { return float64(n) / (1 << 20) }
 // runProducers measures the memory for producers that have sent one batch each.
 func (b *bench) runProducers() error {
 	for _, n := range []int{10_000, 100_000, 1_000_000} {
-		if err := b.startAll("frame,track", b.conns); err != nil {
+		if err := b.startAll("track", b.conns); err != nil {
 			return err
 		}
 		w := tabwriter.NewWriter(b.out, 0, 0, 2, ' ', 0)
