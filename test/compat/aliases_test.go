@@ -13,15 +13,54 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
+// breaksOf returns the changes of Go names that break programs.
+func breaksOf(old, later *apidiff.Module) (messages []string) {
+	for _, c := range changesOf(old, later, true) {
+		if !c.Compatible {
+			messages = append(messages, c.Message)
+		}
+	}
+	return messages
+}
+
+// additionsOf returns the other changes. An internal type may get new fields and methods, even if a release has
+// an alias for it.
+func additionsOf(old, later *apidiff.Module) (messages []string) {
+	for _, c := range changesOf(old, later, false) {
+		if c.Compatible {
+			messages = append(messages, c.Message)
+		}
+	}
+	return messages
+}
+
 // changesOf compares the Go names of two trees.
 //
 // A type may move to another package and leave an alias. Programs go on compiling then. But apidiff
-// reports the move and looks no further. So while it compares, each such type has its old name again.
-// Then it checks the type's fields and methods, and all signatures that name it.
-func changesOf(old, later *apidiff.Module) []apidiff.Change {
+// does not look into the types of other packages. So while it compares, each such type has its alias's name.
+// Then it checks the type's fields and methods, and all signatures that name it. behindOldAliases says
+// whether that also holds for names that are aliases in the old tree already.
+func changesOf(old, later *apidiff.Module, behindOldAliases bool) []apidiff.Change {
 	defer giveFormerNames(old)()
 	defer giveFormerNames(later)()
-	moved := make(map[*types.TypeName]bool)
+	real := make(map[*types.TypeName]types.TypeName)
+	defer restore(real)
+	// hidden returns the type that an alias names, if no package of the old tree has it, and it has no alias's name yet.
+	hidden := func(alias *types.TypeName) *types.Named {
+		target, ok := types.Unalias(alias.Type()).(*types.Named)
+		if !ok || !alias.IsAlias() || declares(old, target.Obj()) {
+			return nil
+		}
+		if _, isRenamed := real[target.Obj()]; isRenamed {
+			return nil
+		}
+		return target
+	}
+	rename := func(target *types.Named, alias *types.TypeName) {
+		obj := target.Obj()
+		real[obj] = *obj
+		*obj = *types.NewTypeName(obj.Pos(), alias.Pkg(), alias.Name(), obj.Type())
+	}
 	for _, p := range later.Packages {
 		i := slices.IndexFunc(old.Packages, func(o *types.Package) bool { return o.Path() == p.Path() })
 		if i < 0 {
@@ -30,20 +69,29 @@ func changesOf(old, later *apidiff.Module) []apidiff.Change {
 		for _, name := range p.Scope().Names() {
 			was, _ := old.Packages[i].Scope().Lookup(name).(*types.TypeName)
 			is, _ := p.Scope().Lookup(name).(*types.TypeName)
-			if was == nil || is == nil || was.IsAlias() || !is.IsAlias() || !is.Exported() {
+			if was == nil || is == nil || !is.Exported() {
 				continue
 			}
-			target, ok := types.Unalias(is.Type()).(*types.Named)
-			if !ok || moved[target.Obj()] || declares(old, target.Obj()) {
+			before, after := hidden(was), hidden(is)
+			if was.IsAlias() && (!behindOldAliases || before == nil) {
 				continue
 			}
-			obj, real := target.Obj(), *target.Obj()
-			moved[obj] = true
-			*obj = *types.NewTypeName(obj.Pos(), p, name, target)
-			defer func() { *obj = real }()
+			if before != nil {
+				rename(before, was)
+			}
+			if after != nil {
+				rename(after, is)
+			}
 		}
 	}
 	return apidiff.ModuleChanges(old, later).Changes
+}
+
+// restore gives types their real names back.
+func restore(real map[*types.TypeName]types.TypeName) {
+	for obj, was := range real {
+		*obj = was
+	}
 }
 
 // Released signatures mention internal types. A program can have values of these types, but it can't name them. So they
@@ -81,11 +129,7 @@ func giveFormerNames(m *apidiff.Module) (undo func()) {
 	for _, p := range m.Packages {
 		visit(p)
 	}
-	return func() {
-		for obj, was := range real {
-			*obj = was
-		}
-	}
+	return func() { restore(real) }
 }
 
 // declares reports whether a module has something with the path and name of obj.
@@ -100,7 +144,7 @@ type only struct{ *types.Package }
 
 func (o only) Import(string) (*types.Package, error) { return o.Package, nil }
 
-// A move behind an alias is no change. What changes with the move is reported.
+// A move behind an alias is no change. What changes behind it is reported, with the move or in a later release.
 func TestTypesBehindAliases(t *testing.T) {
 	t.Parallel()
 	check := func(path, source string, imported *types.Package) *types.Package {
@@ -115,25 +159,28 @@ func TestTypesBehindAliases(t *testing.T) {
 		return &apidiff.Module{Path: "m", Packages: []*types.Package{p}}
 	}
 	const rest = "; func New() *T { return nil }"
-	old := check("m/p", "package p; type T struct{ A int }; func (T) M() {}"+rest, nil)
-	for _, c := range []struct{ name, moved, want string }{
-		{"the same", "type V struct{ A int }; func (V) M() {}", ""},
-		{"a field", "type V struct{ A bool }; func (V) M() {}", "T.A: changed from int to bool"},
-		{"a method", "type V struct{ A int }", "T.M: removed"},
-		{"comparing", "type V struct{ A int; b []int }; func (V) M() {}", "T: old is comparable, new is not"},
+	behindAlias := func(source string) *types.Package {
+		return check("m/p", `package p; import "m/internal/q"; type T = q.V`+rest, check("m/internal/q", "package q; "+source, nil))
+	}
+	for release, old := range map[string]*types.Package{
+		"a type":   check("m/p", "package p; type T struct{ A int }; func (T) M() {}"+rest, nil),
+		"an alias": behindAlias("type V struct{ A int }; func (V) M() {}"),
 	} {
-		later := check("m/p", `package p; import "m/q"; type T = q.V`+rest, check("m/q", "package q; "+c.moved, nil))
-		var got, want []string
-		for _, change := range changesOf(of(old), of(later)) {
-			if !change.Compatible {
-				got = append(got, change.Message)
+		for _, c := range []struct{ name, moved, want string }{
+			{"the same", "type V struct{ A int }; func (V) M() {}", ""},
+			{"more", "type V struct{ A, B int }; func (V) M() {}; func (V) N() {}", ""},
+			{"a field", "type V struct{ A bool }; func (V) M() {}", "T.A: changed from int to bool"},
+			{"a method", "type V struct{ A int }", "T.M: removed"},
+			{"a signature", "type V struct{ A int }; func (V) M(int) {}", "T.M: changed from func() to func(int)"},
+			{"comparing", "type V struct{ A int; b []int }; func (V) M() {}", "T: old is comparable, new is not"},
+		} {
+			var want []string
+			if c.want != "" {
+				want = []string{"./p." + c.want}
 			}
-		}
-		if c.want != "" {
-			want = []string{"./p." + c.want}
-		}
-		if !slices.Equal(got, want) {
-			t.Errorf("%s: reported %q, want %q", c.name, got, want)
+			if got := breaksOf(of(old), of(behindAlias(c.moved))); !slices.Equal(got, want) {
+				t.Errorf("%s in the release, %s: reported %q, want %q", release, c.name, got, want)
+			}
 		}
 	}
 }

@@ -58,10 +58,8 @@ func (o *offer) lostIn(later *offer) []string {
 			lost[fact] = true
 		}
 	}
-	for _, c := range changesOf(o.api, later.api) {
-		if !c.Compatible {
-			lost.add("Go name: %s", strings.ReplaceAll(strings.TrimPrefix(c.Message, "./"), module+"/", ""))
-		}
+	for _, message := range breaksOf(o.api, later.api) {
+		lost.add("Go name: %s", strings.ReplaceAll(strings.TrimPrefix(message, "./"), module+"/", ""))
 	}
 	return slices.Sorted(maps.Keys(lost))
 }
@@ -93,12 +91,7 @@ func goNames(t *testing.T, of tree) *apidiff.Module {
 func TestNoNewGoNames(t *testing.T) {
 	newest := released(t, releases[len(releases)-1])
 	listed := linesOf(t, filepath.Join("testdata", "new.txt"))
-	var added []string
-	for _, c := range changesOf(offerOf(t, newest).api, offerOf(t, current(t)).api) {
-		if c.Compatible {
-			added = append(added, c.Message)
-		}
-	}
+	added := additionsOf(offerOf(t, newest).api, offerOf(t, current(t)).api)
 	for _, line := range added {
 		if !slices.Contains(listed, line) {
 			t.Errorf("new outside an internal folder, and not in new.txt: %s", line)
