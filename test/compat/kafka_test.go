@@ -67,7 +67,7 @@ func (k *cluster) end(topic string) int64 { return k.PartitionInfo(topic, 0).Hig
 
 // message is a batch of one record. Its bytes must never change: fixtures have their digests.
 type message struct {
-	topic, id, key, value string // id is a header
+	topic, id, key, value string // id is a header; without a value, it is a tombstone
 	producer              int64  // 0 for none
 	sequence              int32
 }
@@ -76,7 +76,10 @@ type message struct {
 var created = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 
 func (m message) batch() []byte {
-	r := kmsg.Record{Value: []byte(m.value)}
+	var r kmsg.Record
+	if m.value != "" {
+		r.Value = []byte(m.value)
+	}
 	if m.key != "" {
 		r.Key = []byte(m.key)
 	}

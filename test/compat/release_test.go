@@ -21,7 +21,7 @@ var releases = []string{
 	firstWithKeys,
 	"965a731",
 	"5c7dbd42",
-	"99d7c2d2",
+	firstWithLastValues,
 }
 
 // firstWithKeys is the first release that has rules, a shared store and accounts. Its rules have no options.
@@ -29,6 +29,12 @@ const firstWithKeys = "fbfb38f"
 
 // sinceKeys are that release and the later ones.
 var sinceKeys = releases[slices.Index(releases, firstWithKeys):]
+
+// firstWithLastValues is 0.5.0, the first release that stores marks of old records, and since when ids were checked.
+const firstWithLastValues = "99d7c2d2"
+
+// sinceLastValues are that release and the later ones.
+var sinceLastValues = releases[slices.Index(releases, firstWithLastValues):]
 
 const root = "../.."
 

@@ -74,6 +74,9 @@ var stories = []story{
 		retries: []retry{{numbered(0), 0}, {numbered(1), 1}, {unanswered, 0}},
 		check:   func(t *testing.T, s *stage) { s.storesAgain(t, numbered(2), unanswered) },
 	},
+	{name: "old-records", releases: sinceLastValues, env: rules, write: writeOldRecords, retries: oldRecordRetries, check: checkOldRecords},
+	{name: "old-records-redis", releases: sinceLastValues, env: rules, redis: true, write: writeOldRecords, retries: oldRecordRetries, check: checkOldRecords},
+	{name: "checked", releases: sinceLastValues, env: rules, redis: true, write: writeChecked, check: checkChecked},
 }
 
 // These have no producer id. They are equal, except for their topics.
