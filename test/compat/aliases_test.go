@@ -176,9 +176,10 @@ func TestTypesBehindAliases(t *testing.T) {
 		} {
 			var want []string
 			if c.want != "" {
-				want = []string{"./p." + c.want}
+				want = []string{"/p." + c.want}
 			}
-			if got := breaksOf(of(old), of(behindAlias(c.moved))); !slices.Equal(got, want) {
+			// The message for a method begins with the package that declares it.
+			if got := breaksOf(of(old), of(behindAlias(c.moved))); !slices.EqualFunc(got, want, strings.HasSuffix) {
 				t.Errorf("%s in the release, %s: reported %q, want %q", release, c.name, got, want)
 			}
 		}
