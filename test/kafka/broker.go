@@ -25,8 +25,9 @@ type Broker struct {
 	flags    []string // of the JVM
 	template string   // see formatTemplate
 
-	mu  sync.Mutex
-	run *process.Process // the latest process
+	mu     sync.Mutex
+	run    *process.Process // the latest process
+	killed time.Time        // when Kill last ended one
 }
 
 // Port returns a listener's port on 127.0.0.1.
@@ -74,6 +75,9 @@ func (b *Broker) Stop() error {
 func (b *Broker) Kill() {
 	if p := b.last(); p != nil {
 		p.Kill()
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.killed = time.Now()
 	}
 }
 
@@ -110,12 +114,17 @@ func (b *Broker) signal(s syscall.Signal) {
 }
 
 func (b *Broker) java(args ...string) *exec.Cmd {
-	logging := "-Dlog4j2.configurationFile=" + filepath.Join(b.dir, "log4j2.properties")
+	logging := "-Dlog4j2.configurationFile=" + b.logConfig()
+	if isBefore(b.cluster.Version(), 4) {
+		logging = "-Dlog4j.configuration=file:" + b.logConfig()
+	}
 	flags := append([]string{logging}, b.flags...)
 	return exec.Command("java", append(flags, args...)...)
 }
 
 func (b *Broker) config() string { return filepath.Join(b.dir, "server.properties") }
+
+func (b *Broker) logConfig() string { return filepath.Join(b.dir, "logging.properties") }
 
 // launch starts the process, but doesn't wait until it serves clients.
 func (b *Broker) launch() error {
@@ -126,7 +135,12 @@ func (b *Broker) launch() error {
 		return err
 	}
 	defer log.Close()
-	cmd := b.java("kafka.Kafka", b.config())
+	b.awaitSessionEnd()
+	class := "kafka.Kafka"
+	if b.isZooKeeper() {
+		class = "org.apache.zookeeper.server.ZooKeeperServerMain"
+	}
+	cmd := b.java(class, b.config())
 	cmd.Stdout, cmd.Stderr = log, log
 	p, err := process.Start(cmd)
 	if err != nil {

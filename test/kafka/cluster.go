@@ -61,6 +61,9 @@ func Run(o Options) (*Cluster, error) {
 // prepare creates the cluster's folder and chooses the ports of every process, but
 // starts nothing.
 func prepare(o Options, d distribution) (*Cluster, error) {
+	if usesZooKeeper(o.Version) {
+		o.Controllers = 1
+	}
 	c := &Cluster{options: o}
 	listeners := slices.Sorted(maps.Keys(o.listeners()))
 	if o.Controllers == 0 {

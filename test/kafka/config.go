@@ -10,7 +10,7 @@ import (
 
 // Options describe a cluster.
 type Options struct {
-	Version string // V40 or V44
+	Version string // such as V44
 	Brokers int    // their ids are 1, 2, …
 	// Controllers is the number of controllers that are not brokers. With 0, every
 	// broker is also a controller.
@@ -65,6 +65,9 @@ func (o *Options) listeners() map[string]string {
 
 // settings returns the lines of a process's server.properties.
 func (c *Cluster) settings(b *Broker) map[string]string {
+	if b.isZooKeeper() {
+		return b.zooKeeperSettings()
+	}
 	var roles, listeners, advertised []string
 	protocols := []string{Controller + ":PLAINTEXT"}
 	for name, protocol := range c.options.listeners() {
@@ -97,6 +100,9 @@ func (c *Cluster) settings(b *Broker) map[string]string {
 	lines["process.roles"] = strings.Join(roles, ",")
 	if c.options.Steady {
 		lines["broker.session.timeout.ms"], lines["replica.lag.time.max.ms"] = "120000", "120000"
+	}
+	if usesZooKeeper(c.options.Version) {
+		c.useZooKeeper(lines)
 	}
 	maps.Copy(lines, c.options.Config)
 	if c.options.PerBroker != nil {
@@ -165,7 +171,21 @@ func defaults(brokers int) map[string]string {
 	}
 }
 
-const log4j = `rootLogger.level=WARN
+// log4jOf returns the settings for a version's logger.
+func log4jOf(version string) string {
+	if isBefore(version, 4) {
+		return log4j1
+	}
+	return log4j2
+}
+
+const log4j1 = `log4j.rootLogger=WARN,out
+log4j.appender.out=org.apache.log4j.ConsoleAppender
+log4j.appender.out.layout=org.apache.log4j.EnhancedPatternLayout
+log4j.appender.out.layout.ConversionPattern=%d{HH:mm:ss,SSS} %p %m (%c{1})%n%throwable{5}
+`
+
+const log4j2 = `rootLogger.level=WARN
 rootLogger.appenderRefs=out
 rootLogger.appenderRef.out.ref=out
 appenders=out

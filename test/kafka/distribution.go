@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"crypto/sha256"
-	_ "embed"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,32 +10,26 @@ import (
 	"time"
 )
 
-// The Kafka versions that the tests use: the oldest and the newest 4.x on Maven
-// Central.
-const (
-	V40 = "4.0.2"
-	V44 = "4.4.0"
-)
-
-//go:embed pom.xml
-var pom []byte
-
 // distribution is one Kafka version on this machine.
 type distribution struct {
+	version  string
 	jars     string // the folder of the jar files
 	archive  string // the class archive, with which a JVM starts faster; empty: none
-	template string // a formatted data folder
+	template string // a formatted data folder; empty with ZooKeeper
 }
 
 // install returns a version from the cache, and downloads it first if necessary.
 func install(version string) (d distribution, err error) {
-	name := fmt.Sprintf("kafka/%s-%.4x", version, sha256.Sum256(pom))
+	d.version = version
+	name := fmt.Sprintf("kafka/%s-%.4x", version, sha256.Sum256(pomOf(version)))
 	d.jars, err = Cached(name, func(dir string) error { return fetch(version, dir) })
 	if err != nil {
 		return d, err
 	}
-	if d.template, err = Cached(name+"-data", d.formatTemplate); err != nil {
-		return d, err
+	if !usesZooKeeper(version) {
+		if d.template, err = Cached(name+"-data", d.formatTemplate); err != nil {
+			return d, err
+		}
 	}
 	// With class data sharing, a broker starts in half the time. The archive contains
 	// the paths of the jars, so they must be at their final place first.
@@ -51,7 +44,7 @@ func fetch(version, dir string) error {
 		return err
 	}
 	defer os.RemoveAll(build)
-	if err := os.WriteFile(filepath.Join(build, "pom.xml"), pom, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(build, "pom.xml"), pomOf(version), 0o644); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
@@ -68,7 +61,7 @@ func fetch(version, dir string) error {
 // archiveClasses runs a broker for a moment. When it ends, its JVM writes the classes
 // that it has loaded to the file.
 func (d distribution) archiveClasses(file string) error {
-	c, err := prepare(Options{Brokers: 1}, d)
+	c, err := prepare(Options{Version: d.version, Brokers: 1}, d)
 	if err != nil {
 		return err
 	}

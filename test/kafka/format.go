@@ -14,7 +14,7 @@ const identityFile = "meta.properties"
 // formatTemplate lets Kafka's tool format dir for a controller. That takes a JVM and seconds, so
 // it is done once for each version, and controllers get a copy.
 func (d distribution) formatTemplate(dir string) error {
-	c, err := prepare(Options{Brokers: 1, Config: map[string]string{"log.dirs": dir}}, d)
+	c, err := prepare(Options{Version: d.version, Brokers: 1, Config: map[string]string{"log.dirs": dir}}, d)
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (b *Broker) configure() error {
 	if err := os.MkdirAll(b.dir, 0o755); err != nil {
 		return err
 	}
-	if err := os.WriteFile(filepath.Join(b.dir, "log4j2.properties"), []byte(log4j), 0o644); err != nil {
+	if err := os.WriteFile(b.logConfig(), []byte(log4jOf(b.cluster.Version())), 0o644); err != nil {
 		return err
 	}
 	return os.WriteFile(b.config(), []byte(b.cluster.properties(b)), 0o644)
@@ -44,6 +44,9 @@ func (b *Broker) configure() error {
 func (b *Broker) format() error {
 	if err := b.configure(); err != nil {
 		return err
+	}
+	if usesZooKeeper(b.cluster.Version()) { // its brokers prepare their folders themselves
+		return nil
 	}
 	data := b.cluster.settings(b)["log.dirs"]
 	if err := os.MkdirAll(data, 0o755); err != nil {

@@ -149,15 +149,25 @@ func (c *Cluster) MoveLeader(tb testing.TB, topic string, partition int32) int32
 				return false, err
 			}
 		}
-		var set kadm.TopicsSet
-		set.Add(topic, partition)
-		_, err = c.Admin().ElectLeaders(ctx, kadm.ElectPreferredReplica, set)
-		return false, err
+		return false, c.electPreferred(ctx, topic, partition)
 	})
 	c.awaitAll(tb, topic, fmt.Sprintf("that broker %d leads partition %d", next, partition), func(all []kmsg.MetadataResponseTopicPartition) bool {
 		return slices.ContainsFunc(all, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Partition == partition && p.Leader == next })
 	})
 	return next
+}
+
+// electPreferred asks Kafka to make a partition's first replica its leader. The caller must look whether that has happened.
+func (c *Cluster) electPreferred(ctx context.Context, topic string, partition int32) error {
+	req := kmsg.NewPtrElectLeadersRequest()
+	req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{partition}}}
+	// With ZooKeeper, the answer may come only at the timeout. Until then, all requests on that connection wait.
+	req.TimeoutMillis = 1000
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.ErrorCode)
 }
 
 // AwaitInSync waits until every replica of a topic is in sync.
