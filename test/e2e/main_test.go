@@ -17,10 +17,10 @@ import (
 )
 
 // newest is the cluster for all tests that don't start their own, and end no broker.
-var newest = kafka.SharedCluster{Options: kafka.Options{Version: kafka.V44, Brokers: 3, Steady: true}}
+var newest = kafka.SharedCluster{Options: kafka.Options{Version: kafka.Chosen(), Brokers: 3, Steady: true}}
 
 // mortal is the cluster for tests that end a broker. The others notice that within seconds.
-var mortal = kafka.SharedCluster{Options: kafka.Options{Version: kafka.V44, Brokers: 3}}
+var mortal = kafka.SharedCluster{Options: kafka.Options{Version: kafka.Chosen(), Brokers: 3}}
 
 func TestMain(m *testing.M) {
 	if text := os.Getenv(jobVariable); text != "" {
