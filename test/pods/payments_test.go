@@ -169,6 +169,7 @@ func readExample(t *testing.T) (e example) {
 	const inject = indent + `oncegate.io/inject: "true"`
 	text := readFile(t, "../../examples/payments/payments.yaml")
 	text = replace(t, text, "the-password-of-the-kafka-user", secured.Secret)
+	text = replace(t, text, "sleep 0.2", "sleep 0.02") // a reader needs more time to type the commands
 	text = replace(t, text, inject, inject+indent+apply.quoted(t, "oncegate.io/files")+indent+apply.quoted(t, "oncegate.io/env.UPSTREAM_TLS_CA_FILE"))
 	e.manifests = [2]string{text, replace(t, text, drill.quoted(t, "pay-"), "again-")}
 	return e
