@@ -30,8 +30,12 @@ vulncheck: ## known vulnerabilities that the binary can reach; the database come
 long: ## racing producers, every table full under a memory limit, and the installed packages
 	$(LONG) -p 1 -run _Long ./dedup/stamp ./proxy/test/keys ./test/hostile ./test/java ./test/kafka ./packaging
 
-old-kafka: ## lost acknowledgements, elections and ids on older brokers
-	$(LONG) -run 'TestLostAcks$$' ./test/e2e
+OLD_KAFKA = 2.8.2 3.9.2 4.0.2
+old-kafka: ## lost acknowledgements, elections and ids on each version in OLD_KAFKA
+	@code=0; for version in $(OLD_KAFKA); do echo "*** Kafka $$version"; \
+		ONCEGATE_TEST_KAFKA=$$version $(LONG) -parallel 4 ./test/e2e \
+			-run '^Test(LostAcks|PlainProducers|LeadersMoveWhileProducing_Alone|RecordKeys|KeysAtEachStep_Alone|Consumers)$$' || code=1; \
+	done; exit $$code
 
 kills: ## programs with ids, Oncegates, brokers and Redis are killed or frozen, and leaders keep moving
 	$(LONG) -run _Long ./test/e2e

@@ -3,9 +3,6 @@ package e2e
 import (
 	"testing"
 	"time"
-
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/tier"
 )
 
 // lostAcks breaks a connection for every sixth Produce request, mostly so that the record is
@@ -45,18 +42,4 @@ func sentAgain(t *testing.T, r *run) {
 	if r.gate.resent(t) == 0 {
 		r.missed("Oncegate sent no request again")
 	}
-}
-
-// The oldest Kafka 4, with acknowledgements lost on both hops.
-func TestOldestKafka_Long(t *testing.T) {
-	tier.SkipUnlessNamed(t)
-	t.Parallel()
-	c := kafka.Start(t, kafka.Options{Version: kafka.V40, Brokers: 3})
-	s := scenario{cluster: c, clients: clients, records: 1500, pace: time.Millisecond, near: lostAcks, far: lostAcks}
-	s.control(t)
-	s.through(t, "both hops", func(t *testing.T, r *run) {
-		answeredRetries(t, r)
-		sentAgain(t, r)
-	})
-	t.Run("consumers", func(t *testing.T) { testConsumers(t, c) })
 }

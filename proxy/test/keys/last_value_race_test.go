@@ -2,6 +2,7 @@ package keys_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -79,9 +80,9 @@ func (c raceCase) run(t *testing.T) {
 		}
 	}
 
-	want := make(map[string]string)
+	sent := make(map[string][]string)
 	for round := range 100 {
-		words := c.drawRecords(random, round, want)
+		words := c.drawRecords(random, round, sent)
 		var running sync.WaitGroup
 		for n := range racers {
 			running.Go(func() { racers[n].send(t, words) })
@@ -94,21 +95,28 @@ func (c raceCase) run(t *testing.T) {
 	for _, record := range direct.Records() {
 		logs[string(record.Key)] = append(logs[string(record.Key)], string(record.Value))
 	}
-	for key, last := range want {
-		if log := logs[key]; len(log) == 0 || log[len(log)-1] != last {
+	for key, values := range sent {
+		log, last := logs[key], values[len(values)-1]
+		if slices.ContainsFunc(values, func(value string) bool { return !slices.Contains(log, value) }) {
+			t.Errorf("%s has the values %q, and has lost some of %q", key, log, values)
+		} else if log[len(log)-1] != last && c.keepsLastValues() {
 			t.Errorf("%s has the values %q, and should end with %q", key, log, last)
 		}
 	}
 }
 
-// drawRecords returns the words for rows of a round, and notes the last value of each record key.
-func (c raceCase) drawRecords(random *dice.Dice, round int, last map[string]string) (words []string) {
+// keepsLastValues reports whether more than losses is judged. Without READ, nobody can find out what has become of a write
+// in doubt. It is stored again without a check, and now and then behind another racer's newer value.
+func (c raceCase) keepsLastValues() bool { return !c.lacksRead || !c.doubts }
+
+// drawRecords returns the words for rows of a round, and notes the values of each record key.
+func (c raceCase) drawRecords(random *dice.Dice, round int, sent map[string][]string) (words []string) {
 	for n := range 20 {
 		key := fmt.Sprintf("k%d-%d", round, random.Roll(4))
 		if c.tombstones && random.Roll(3) == 0 {
-			words, last[key] = append(words, key), ""
+			words, sent[key] = append(words, key), append(sent[key], "")
 		} else {
-			words, last[key] = append(words, fmt.Sprintf("%s=%d#%[1]s=%[2]d", key, n)), fmt.Sprint(n)
+			words, sent[key] = append(words, fmt.Sprintf("%s=%d#%[1]s=%[2]d", key, n)), append(sent[key], fmt.Sprint(n))
 		}
 	}
 	return words
