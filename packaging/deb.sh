@@ -38,7 +38,6 @@ Version: ${VERSION/-/$tilde}
 Section: net
 Priority: optional
 Architecture: $arch
-License: Apache-2.0
 Maintainer: The Oncegate authors <oncegate@example.invalid>
 Installed-Size: $((bytes / 1024))
 Recommends: ca-certificates
