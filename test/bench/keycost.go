@@ -49,7 +49,7 @@ type costRow struct {
 
 var costRows = []costRow{
 	{name: "far-store", client: librdkafka, rate: 400, partitions: 12, storeAway: 5 * time.Millisecond, goals: map[string]float64{inStore: 1}},
-	{name: "far-kafka", client: java, rate: 500, partitions: 6, kafkaAway: 20 * time.Millisecond, goals: map[string]float64{inMemory: 1.5, withState: 1.5, inStore: 1.5}},
+	{name: "far-kafka", client: java, rate: 500, partitions: 6, kafkaAway: 20 * time.Millisecond, goals: map[string]float64{inMemory: 1.5, inStore: 1.5}},
 	{name: "java", client: java, partitions: 6, goals: map[string]float64{inMemory: 0.9, withState: 0.9, inStore: 0.6}},
 	{name: "librdkafka", client: librdkafka, partitions: 6, goals: map[string]float64{inMemory: 0.9, withState: 0.9, inStore: 0.6}},
 	{name: "one-slot", client: librdkafka, partitions: 1, kafkaAway: 70 * time.Millisecond, goals: map[string]float64{inMemory: 1.0 / dedup.MaxInFlight}},

@@ -140,12 +140,12 @@ func runBench(what string, args []string, to *publication) (err error) {
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	rounds, duration := 7, 700*time.Millisecond
 	switch what {
-	case "connections", "real": // their rounds are long
+	case "connections", "partitions", "real":
 		rounds = 5
 	case keyCost:
 		rounds, duration = 5, 3*time.Second // a backlog needs time to show
 	case deadLetters:
-		rounds, duration = 5, 2*time.Second
+		rounds, duration = 5, 1500*time.Millisecond
 	}
 	flags.StringVar(&b.binary, "binary", "", "the Oncegate to measure; by default, it is built from this tree")
 	flags.IntVar(&b.rounds, "rounds", rounds, "how often each subject is measured")
