@@ -47,7 +47,7 @@ help: ## this list
 demo: ## loses acknowledgements on purpose, and shows what is stored
 	$(GO) run ./cmd/oncegate demo
 
-release: ## builds the files of a release in dist/, the image too; the version is the tag of this commit; PLATFORMS=linux/amd64 limits it
+release: ## builds a release in dist/: first archives and Debian packages, then the image and the chart; PLATFORMS=linux/amd64 limits it
 	packaging/release.sh
 
 ## The three levels of tests; the third is release-check

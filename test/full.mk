@@ -32,9 +32,10 @@ long: ## racing producers, every table full under a memory limit, and the instal
 
 OLD_KAFKA = 2.8.2 3.9.2 4.0.2
 old-kafka: ## lost acknowledgements, elections and ids on each version in OLD_KAFKA
-	@code=0; for version in $(OLD_KAFKA); do echo "*** Kafka $$version"; \
+	@code=0; for version in $(OLD_KAFKA); do result=passed; \
 		ONCEGATE_TEST_KAFKA=$$version $(LONG) -parallel 4 ./test/e2e \
-			-run '^Test(LostAcks|PlainProducers|LeadersMoveWhileProducing_Alone|RecordKeys|KeysAtEachStep_Alone|Consumers)$$' || code=1; \
+			-run '^Test(LostAcks|PlainProducers|LeadersMoveWhileProducing_Alone|RecordKeys|KeysAtEachStep_Alone|Consumers)$$' || code=1 result=FAILED; \
+		echo "*** FIGURES: Kafka $$version: $$result"; \
 	done; exit $$code
 
 kills: ## programs with ids, Oncegates, brokers and Redis are killed or frozen, and leaders keep moving
@@ -54,7 +55,7 @@ security: ## each way to log in, on either side, with right, wrong, expired and 
 	$(LONG) -run TestRealKafka ./test/security -full
 	$(LONG) -run _Long ./test/security
 
-clients: ## thirteen client libraries, with every codec and with ids, while answers get lost and Oncegate and brokers end
+clients: ## ten client libraries, with every codec and with ids, while answers get lost and Oncegate and brokers end
 	$(LONG) -parallel 4 -run 'TestMatrix|TestKeys' ./test/clients -full
 
 chaos: ## each fault at each target, kills of Oncegate at every moment, and Kafka without idempotence; needs root
@@ -106,7 +107,7 @@ recipes: tools ## the recipes of docs/recipes.md: kills Debezium, rsyslog, Sprin
 	@python3 -c 'import ensurepip' 2>/dev/null || test/install.sh ensurepip=python3-venv
 	$(GO) test ./test/recipes -count=1 -v -timeout 60m -full -update
 
-bench: ## all measurements of docs/dev/measurements.md and test/results/bench, 55 minutes; updates their tables and plots (BENCH: flags)
+bench: ## all measurements of docs/dev/measurements.md, 20 minutes; updates its tables (BENCH: names of workloads, then flags)
 	$(GO) run ./test/bench all $(BENCH)
 
 bench-compare: ## compares this tree with the revision REV by benchstat: Go benchmarks and whole proxies, in turns; 3 minutes

@@ -76,7 +76,7 @@ func TestMatrix_Alone(t *testing.T) {
 	if *full {
 		on("SASL", secured.Faulty(kafka.V44, 3), loggedIn(libraries), ownLogin)
 	}
-	figures.Printf("%d libraries, %d records acknowledged, %d lost, %d stored twice (controls: %d of %d)",
+	figures.Printf("%d clients, %d records acknowledged, %d lost, %d stored twice (controls: %d of %d)",
 		len(libraries), sum.acked.Load(), sum.lost.Load(), sum.twice.Load(), sum.inControls.Load(), len(libraries)*records)
 }
 

@@ -97,9 +97,6 @@ func prepare(o Options, d distribution) (*Cluster, error) {
 
 func (c *Cluster) newNode(id int32, d distribution, listeners []string) (*Broker, error) {
 	b := &Broker{ID: id, cluster: c, dir: filepath.Join(c.dir, fmt.Sprint(id)), flags: d.javaFlags(), template: d.template, ports: make(map[string]int)}
-	if c.options.Optimised {
-		b.flags = append(b.flags, "-XX:TieredStopAtLevel=4") // the last one counts
-	}
 	first, err := FreePorts(len(listeners))
 	for i, name := range listeners {
 		b.ports[name] = first + i

@@ -18,9 +18,6 @@ type Options struct {
 	// Steady is for tests that end no broker. A broker that a busy machine holds up for seconds
 	// then keeps its partitions.
 	Steady bool
-	// Optimised turns on the JVM's optimising compiler. It takes half a minute of processor time under
-	// load. After that, a request costs less than half as much.
-	Optimised bool
 	// Listeners are further listeners next to DIRECT and FAULTY: name and security
 	// protocol, for example SECURE and SASL_SSL. Their other settings belong in Config.
 	Listeners map[string]string

@@ -9,35 +9,20 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Distance is a long line to brokers. It delays each request by a whole round trip, and at most a
 // millisecond more. Requests don't wait for each other. Opening a connection takes no longer.
 type Distance struct {
-	away          atomic.Int64 // a time.Duration
-	requests      atomic.Int64
-	metadataBytes atomic.Int64
+	away atomic.Int64 // a time.Duration
 
 	mu        sync.Mutex
 	listeners []net.Listener
 	open      sync.Map // the clients' connections
 }
 
-// Traffic is what has passed a Distance.
-type Traffic struct {
-	Requests      int64 // all but Produce
-	MetadataBytes int64 // in the answers to Metadata
-}
-
 // Set changes the time of a round trip for the requests that come from now on.
 func (d *Distance) Set(away time.Duration) { d.away.Store(int64(away)) }
-
-// Take returns the traffic so far, and begins a new count.
-func (d *Distance) Take() Traffic {
-	return Traffic{Requests: d.requests.Swap(0), MetadataBytes: d.metadataBytes.Swap(0)}
-}
 
 // Serve listens on a port of FaultyHost, and forwards to the same port of 127.0.0.1. It returns its
 // own address.
@@ -89,17 +74,13 @@ func (d *Distance) carry(client *net.TCPConn, target string) {
 		return
 	}
 	defer broker.Close()
-	var metadata sync.Map // the correlation ids of unanswered Metadata requests
 	line := make(chan travelling, 1<<12)
-	go d.takeRequests(client, line, &metadata)
+	go d.takeRequests(client, line)
 	go deliver(line, broker.(*net.TCPConn))
 	for in := bufio.NewReader(broker); ; {
 		frame, err := readFrame(in)
 		if err != nil {
 			return
-		}
-		if _, asked := metadata.LoadAndDelete(binary.BigEndian.Uint32(frame[4:])); asked {
-			d.metadataBytes.Add(int64(len(frame)))
 		}
 		client.Write(frame) // if the client has gone, its requests on the line still arrive
 	}
@@ -111,19 +92,12 @@ type travelling struct {
 	arrives time.Time
 }
 
-func (d *Distance) takeRequests(client net.Conn, line chan<- travelling, metadata *sync.Map) {
+func (d *Distance) takeRequests(client net.Conn, line chan<- travelling) {
 	defer close(line)
 	for in := bufio.NewReader(client); ; {
 		frame, err := readFrame(in)
 		if err != nil {
 			return
-		}
-		key := kmsg.Key(binary.BigEndian.Uint16(frame[4:]))
-		if key != kmsg.Produce {
-			d.requests.Add(1)
-		}
-		if key == kmsg.Metadata {
-			metadata.Store(binary.BigEndian.Uint32(frame[8:]), true)
 		}
 		line <- travelling{frame, time.Now().Add(time.Duration(d.away.Load()))}
 	}

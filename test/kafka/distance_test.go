@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestDistanceDelaysAndCounts(t *testing.T) {
+func TestDistanceDelays(t *testing.T) {
 	t.Parallel()
 	const away = 20 * time.Millisecond
 	check := func(err error) {
@@ -50,8 +50,5 @@ func TestDistanceDelaysAndCounts(t *testing.T) {
 	broker.Close()
 	if got, _ := io.ReadAll(client); !bytes.Equal(got, answers) {
 		t.Errorf("the client got %v", got)
-	}
-	if got, want := d.Take(), (Traffic{Requests: 2, MetadataBytes: 10}); got != want || d.Take() != (Traffic{}) {
-		t.Errorf("traffic %+v, want %+v and then none", got, want)
 	}
 }
