@@ -3,7 +3,7 @@
 ## Before a release
 
 # The first one only computes. It runs beside the others.
-RELEASE_STAGES := simulate vulncheck long old-kafka kills stores security clients chaos soak defaults pods fuzz
+RELEASE_STAGES := simulate defaults pods kills chaos soak clients stores security old-kafka long fuzz vulncheck
 
 release-check: more-tools ## all stages below, in under two hours; goes on where it has stopped; needs root (STAGES: only these)
 	@$(GO) run ./test/releasecheck -only "$(STAGES)" -beside $(firstword $(RELEASE_STAGES)) $(RELEASE_STAGES)
