@@ -57,14 +57,21 @@ func ownGroups(root fs.FS) (v1, v2 string) {
 		case controllers == "":
 			v2 = path.Join(groupsV2, group)
 		case slices.Contains(strings.Split(controllers, ","), "memory"):
-			// A container is told the host's path of its group, but has that group mounted as the root.
-			dir := path.Join(groupsV1, group)
-			if _, err := fs.Stat(root, dir); err == nil {
-				v1 = dir
-			}
+			v1 = mountedGroup(root, group)
 		}
 	}
 	return v1, v2
+}
+
+// mountedGroup returns the folder of a group of version 1. A container is told the host's path, but has its own
+// group mounted as the root. So only the end of that path may exist there, as for a service inside the container.
+func mountedGroup(root fs.FS, group string) string {
+	for ; group != ""; _, group, _ = strings.Cut(group, "/") {
+		if _, err := fs.Stat(root, path.Join(groupsV1, group)); err == nil {
+			break
+		}
+	}
+	return path.Join(groupsV1, group)
 }
 
 // readNumber returns the number that follows prefix in the first line that begins with it. It returns 0

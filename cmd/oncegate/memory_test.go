@@ -31,6 +31,9 @@ func TestContainerMemory(t *testing.T) {
 		"version 1, a service's slice": {map[string]string{"proc/self/cgroup": "4:blkio,memory:/a.slice/o.service\n",
 			"sys/fs/cgroup/memory/memory.stat":                   "hierarchical_memory_limit 9223372036854771712\n",
 			"sys/fs/cgroup/memory/a.slice/o.service/memory.stat": "hierarchical_memory_limit 134217728\n"}, 128 << 20},
+		"version 1, a service in a container": {map[string]string{"proc/self/cgroup": "4:memory:/docker/c/system.slice/o.service\n",
+			"sys/fs/cgroup/memory/memory.limit_in_bytes":                        "536870912\n",
+			"sys/fs/cgroup/memory/system.slice/o.service/memory.limit_in_bytes": "134217728\n"}, 128 << 20},
 		"version 1 unlimited": {map[string]string{"sys/fs/cgroup/memory/memory.limit_in_bytes": "9223372036854771712\n"}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
