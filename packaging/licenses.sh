@@ -8,9 +8,9 @@ cp LICENSE "$1/"
 cp "$(go env GOROOT)/LICENSE" "$1/go/"
 cache=$(go env GOMODCACHE)
 modules=$(go list -deps -f '{{with .Module}}{{if not .Main}}{{.Dir}}{{end}}{{end}}' ./cmd/oncegate | sort -u)
-find $modules -type f ! -name '*.go' ! -path '*/.github/*' \
+echo "$modules" | xargs -I FOLDER find FOLDER -type f ! -name '*.go' ! -path '*/.github/*' \
   \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' -o -iname 'patents*' \) |
-  sort | xargs sha256sum | sort -s -k1,1 |
+  sort | tr '\n' '\0' | xargs -0 sha256sum | sort -s -k1,1 |
   while read -r sum file; do
     name=${file#"$cache"/}
     mkdir -p "$1/${name%/*}"
