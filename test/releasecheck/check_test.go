@@ -15,6 +15,10 @@ lacking:
 	@echo $@ >>bin/ran; echo "--- PASS: Test (0s)"; echo "*** NOT RUN: TestPods: it needs root"
 empty:
 	@echo "--- PASS: Test (0s)"; echo "testing: warning: no tests to run"
+fuzz:
+	@echo "--- PASS: Test (0s)"; if [ -e bin/break-$@ ]; then touch found; exit 1; fi
+eased:
+	@echo "--- PASS: Test (0s)"; test -n "$$GOFLAGS$$PODS$(SEEDS)"
 editing:
 	@echo "--- PASS: Test (0s)"; echo more >>code
 `
@@ -79,6 +83,23 @@ func TestNoAllClearWithoutTests(t *testing.T) {
 	expect(t, "empty", "", "", false, "has found no test")
 	expect(t, "one", "once", "", false, `there is no stage "once"`)
 	expect(t, "editing", "", "", false, "does not count")
+}
+
+func TestAFailureThatLeavesAFile(t *testing.T) {
+	enterRepository(t)
+	expect(t, "fuzz", "", "", true, "has passed all stages")
+	shell(t, "touch bin/break-fuzz")
+	expect(t, "fuzz", "fuzz", "", false, "fuzz: FAILED")
+	shell(t, "rm found")
+	expect(t, "fuzz", "", "", false, "fuzz: FAILED")
+}
+
+func TestVariablesDoNotEaseAStage(t *testing.T) {
+	enterRepository(t)
+	t.Setenv("GOFLAGS", "-short")
+	t.Setenv("PODS", "-test.short")
+	t.Setenv("MAKEFLAGS", "SEEDS=1")
+	expect(t, "eased", "", "", false, "Failed: eased")
 }
 
 func TestAStageBesideTheOthers(t *testing.T) {

@@ -90,8 +90,13 @@ func (c *check) runStage(name string) error {
 	if err != nil {
 		return err
 	}
+	// A failure counts in any case. The fuzzer, for example, leaves the input that it has found.
+	var changed error
 	if now, _ := revision(); now != c.revision {
-		return fmt.Errorf("the files have changed while %s ran, so its result does not count", name)
+		changed = fmt.Errorf("the files have changed while %s ran, so a success does not count", name)
+		if r.result != failed {
+			return changed
+		}
 	}
 	r.revision = c.revision
 	c.print("%s=== %s: %s, after %v", failures, name, r.result, r.took)
@@ -99,7 +104,7 @@ func (c *check) runStage(name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.table.set(r)
-	return c.table.write(tableFile)
+	return errors.Join(changed, c.table.write(tableFile))
 }
 
 func (c *check) print(format string, args ...any) {

@@ -29,7 +29,7 @@ func makeTarget(stage string, isBeside bool) (r row, failures string, err error)
 		args = append(whenIdle(), args...)
 	}
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = append(os.Environ(), "MAKEFLAGS=") // a variable such as SEEDS=1 must not make a stage easier
+	cmd.Env = slices.DeleteFunc(os.Environ(), changesAStage)
 	cmd.Stdout, cmd.Stderr = log, log
 	began := time.Now()
 	ended := cmd.Run()
@@ -40,6 +40,12 @@ func makeTarget(stage string, isBeside bool) (r row, failures string, err error)
 	r, failures = judge(string(text), ended == nil)
 	r.stage, r.took = stage, time.Since(began).Round(time.Second)
 	return r, failures, err
+}
+
+// changesAStage reports whether a variable, as NAME=VALUE, would make a stage test less, or something else.
+func changesAStage(variable string) bool {
+	name, _, _ := strings.Cut(variable, "=")
+	return slices.Contains([]string{"MAKEFLAGS", "GOFLAGS", "PODS", "PODS_REVISION", "ONCEGATE_TEST_KAFKA", "ONCEGATE_TEST_STORE"}, name)
 }
 
 // whenIdle returns the command that gives another one only processor time that nothing else wants.
