@@ -304,6 +304,45 @@ func TestDeadLetterOfAMessageOvertakenBeforeARestart(t *testing.T) {
 	r.keeps("aB")
 }
 
+// A rival was on its way into a producer's later slot when Oncegate was killed. It arrives after the next Oncegate has
+// asked the broker about that producer.
+func TestDeadLetterOfAMessageOvertakenAfterARestart(t *testing.T) {
+	t.Parallel()
+	for _, isOvertaken := range []bool{false, true} {
+		r := lettersRig{Rig: NewRig(t, ByHeader, withDeadLetters), t: t}
+		audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
+		direct := r.Direct(t)
+		producerID := direct.ProducerID()
+		request := func(first int32, values, ids string) *kmsg.ProduceRequest {
+			b := messages(0, values, ids)
+			b.PID, b.Epoch, b.First = producerID, 0, first
+			return ProduceRequest(9, -1, b)
+		}
+		Expect(t, "an earlier batch", direct.Produce(request(0, "x", "0"))[0].Code, 0)
+
+		underWay, goOn := make(chan struct{}), make(chan struct{})
+		var requests atomic.Int32
+		r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			if requests.Add(1) == 1 {
+				close(underWay)
+				fake.Hold(r.Broker, goOn)
+			}
+			return nil, nil, false
+		})
+		c, retry := r.Dial(t), request(1, "a", "1")
+		id := c.Send(retry)
+		<-underWay
+		want := []string{"ax", ""}
+		if isOvertaken {
+			Expect(t, "the rival", direct.Produce(request(1, "B", "1"))[0].Code, 0)
+			want = []string{"Bx", "a"}
+		}
+		close(goOn)
+		Expect(t, "the retry", AnswersOf(c.Receive(retry, id))[0].Code, 0)
+		Expect(t, "topics", []string{r.values(Topic), r.values(deadTopic)}, want)
+	}
+}
+
 // The rival is in the same request.
 func TestDeadLettersOfOneIDInTwoPartitions(t *testing.T) {
 	t.Parallel()

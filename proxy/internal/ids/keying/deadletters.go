@@ -77,10 +77,13 @@ func (j *job) writeLetters() error {
 	return err
 }
 
-// noteSurelyStored records which of the batch's records a turn has surely stored.
+// noteSurelyStored records which of the batch's records a turn has surely stored. The others get their letters in the
+// next turn, as repeats.
+//
+// A slot of a client's producer id may hold a rival of an earlier process, which nobody knows.
 func (j *job) noteSurelyStored() {
 	kb, l := j.kb, &j.deadLetters
-	if !l.ownsSlot {
+	if !l.ownsSlot || kb.Verdict.Claim.Borrowed() && j.foundFull {
 		return
 	}
 	stored := j.cfg.Keys.StoredRecords(kb)
