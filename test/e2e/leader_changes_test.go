@@ -80,6 +80,9 @@ func keepMoving(t *testing.T, m mover, ways map[string][]string, lasts time.Dura
 	var lanes []*lane
 	for _, p := range loads {
 		kafka.RequireTools(t, p.library.Missing())
+		if _, err := p.library.Installed(); err != nil { // now, or the others would write meanwhile
+			t.Fatal(err)
+		}
 		for _, way := range append([]string{direct}, p.ways...) {
 			for n := range p.producers {
 				lanes = append(lanes, &lane{library: p.library, name: fmt.Sprintf("%s/%s/%d", p.library.Name, way, n+1), bootstrap: ways[way], history: referee.NewHistory()})
