@@ -34,8 +34,10 @@ func TestPlantedTestsAreFound(t *testing.T) {
 			_, err := planted.run(1, 0, nil)
 			return err == nil
 		})
+		seed := 0
 		wait.Until(t, planted.name+" fails", func() bool {
-			_, err := planted.run(1, odds, moments)
+			seed++
+			_, err := planted.run(seed, odds, moments)
 			return err != nil && strings.Contains(err.Error(), complaint)
 		})
 	}
