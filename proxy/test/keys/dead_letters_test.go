@@ -259,6 +259,32 @@ func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
 	}
 }
 
+// A rival fills the slot with only one of its ids. That frees the other, and a third batch stores it before the owner
+// has its answer.
+func TestDeadLetterOfAMessageWhoseIDWasFreed(t *testing.T) {
+	t.Parallel()
+	withEachStore(t, func(t *testing.T, r lettersRig, other *Rig) {
+		underWay, goOn := make(chan struct{}), make(chan struct{})
+		var requests atomic.Int32
+		r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+			if requests.Add(1) == 1 {
+				close(underWay)
+				fake.Hold(r.Broker, goOn)
+			}
+			return nil, nil, false
+		})
+		c, late := r.Dial(t), ProduceRequest(9, 1, messages(0, "ac", "1 2"))
+		id := c.Send(late)
+		<-underWay
+		Expect(t, "the rival", other.Insist(t, messages(0, "B", "1")).Code, 0)
+		Expect(t, "the third", other.Insist(t, messages(0, "D", "2")).Code, 0)
+		close(goOn)
+		Expect(t, "the owner", AnswersOf(c.Receive(late, id))[0].Code, 0)
+		Expect(t, "topic", r.values(Topic), "BD")
+		r.keeps("ac")
+	})
+}
+
 // The owner first has to fill an old slot. A rival overtakes its last turn.
 func TestDeadLetterOfAnOvertakenLastTurn(t *testing.T) {
 	t.Parallel()

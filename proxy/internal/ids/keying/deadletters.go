@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
 // With dead-letter=, a record with an id is acknowledged only if it is surely stored, or if a copy of it (a
@@ -80,10 +81,11 @@ func (j *job) writeLetters() error {
 // noteSurelyStored records which of the batch's records a turn has surely stored. The others get their letters in the
 // next turn, as repeats.
 //
-// A slot of a client's producer id may hold a rival of an earlier process, which nobody knows.
+// Without a success for the write, a stored id says nothing: the slot may have freed it, and another batch stored it.
+// And a slot of a client's producer id may hold a rival of an earlier process, which nobody knows.
 func (j *job) noteSurelyStored() {
 	kb, l := j.kb, &j.deadLetters
-	if !l.ownsSlot || kb.Verdict.Claim.Borrowed() && j.foundFull {
+	if !l.ownsSlot || j.last.Outcome != core.Stored || kb.Verdict.Claim.Borrowed() && j.foundFull {
 		return
 	}
 	stored := j.cfg.Keys.StoredRecords(kb)
