@@ -20,7 +20,7 @@ released-binary:
 
 LONG = $(TEST) -v -timeout 60m
 
-SEEDS = 1000
+SEEDS = 2000
 simulate: ## the whole proxy in a simulation, with SEEDS seeds, and planted bugs; prints the smallest plan that still fails
 	$(TEST) -v -timeout 120m -run 'TestSeeds|TestControl|TestPlanted|TestStream|TestKafkaAlone|TestFlaws' ./test/simulate -seeds $(SEEDS) -for 60m
 
