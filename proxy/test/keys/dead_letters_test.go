@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/audit"
@@ -61,6 +62,21 @@ func withEachStore(t *testing.T, test func(t *testing.T, r lettersRig, other *Ri
 			test(t, r, other)
 		})
 	}
+}
+
+// holdFirstWrite makes the next Produce request wait in the broker until the test closes goOn. underWay is closed
+// when it has arrived.
+func holdFirstWrite(broker *kfake.Cluster) (underWay, goOn chan struct{}) {
+	underWay, goOn = make(chan struct{}), make(chan struct{})
+	var requests atomic.Int32
+	broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+		if requests.Add(1) == 1 {
+			close(underWay)
+			fake.Hold(broker, goOn)
+		}
+		return nil, nil, false
+	})
+	return underWay, goOn
 }
 
 func hasLetters(req kmsg.Request) bool {
@@ -231,15 +247,7 @@ func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
 	for _, fails := range []bool{false, true} {
 		t.Run(fmt.Sprint("fails=", fails), func(t *testing.T) {
 			withEachStore(t, func(t *testing.T, r lettersRig, other *Rig) {
-				underWay, goOn := make(chan struct{}), make(chan struct{})
-				var requests atomic.Int32
-				r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-					if requests.Add(1) == 1 {
-						close(underWay)
-						fake.Hold(r.Broker, goOn)
-					}
-					return nil, nil, false
-				})
+				underWay, goOn := holdFirstWrite(r.Broker)
 				c, late := r.Dial(t), ProduceRequest(9, 1, messages(0, "a", "1"))
 				id := c.Send(late)
 				<-underWay
@@ -264,15 +272,7 @@ func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
 func TestDeadLetterOfAMessageWhoseIDWasFreed(t *testing.T) {
 	t.Parallel()
 	withEachStore(t, func(t *testing.T, r lettersRig, other *Rig) {
-		underWay, goOn := make(chan struct{}), make(chan struct{})
-		var requests atomic.Int32
-		r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-			if requests.Add(1) == 1 {
-				close(underWay)
-				fake.Hold(r.Broker, goOn)
-			}
-			return nil, nil, false
-		})
+		underWay, goOn := holdFirstWrite(r.Broker)
 		c, late := r.Dial(t), ProduceRequest(9, 1, messages(0, "ac", "1 2"))
 		id := c.Send(late)
 		<-underWay
@@ -346,15 +346,7 @@ func TestDeadLetterOfAMessageOvertakenAfterARestart(t *testing.T) {
 		}
 		Expect(t, "an earlier batch", direct.Produce(request(0, "x", "0"))[0].Code, 0)
 
-		underWay, goOn := make(chan struct{}), make(chan struct{})
-		var requests atomic.Int32
-		r.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-			if requests.Add(1) == 1 {
-				close(underWay)
-				fake.Hold(r.Broker, goOn)
-			}
-			return nil, nil, false
-		})
+		underWay, goOn := holdFirstWrite(r.Broker)
 		c, retry := r.Dial(t), request(1, "a", "1")
 		id := c.Send(retry)
 		<-underWay

@@ -11,7 +11,6 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
 	"github.com/oncegate/oncegate/test/redis"
 )
 
@@ -41,15 +40,7 @@ func TestLateBatchOfAnOldClaim(t *testing.T) {
 	server := redis.Start(t)
 	a := NewRig(t, Sharing(t, server))
 	b := NewRigBefore(t, a.Broker, a.Broker.ListenAddrs(), Sharing(t, server))
-	underWay, goOn := make(chan struct{}), make(chan struct{})
-	var requests atomic.Int32
-	a.Broker.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
-		if requests.Add(1) == 1 {
-			close(underWay)
-			fake.Hold(a.Broker, goOn)
-		}
-		return nil, nil, false
-	})
+	underWay, goOn := holdFirstWrite(a.Broker)
 	late, c := make(chan int16), a.Dial(t)
 	go func() { late <- c.Produce(ProduceRequest(9, 1, WithIDs(0, "1 2")))[0].Code }()
 	<-underWay
