@@ -31,9 +31,7 @@ func (s *Session) halfClose(cause error) {
 	half, canHalf := s.socket.(peer.HalfCloser)
 	unread := s.out.produced.Load() && s.out.mayHaveUnread()
 	isReading := unread || s.out.produced.Load() && s.out.hasJustWritten()
-	s.mu.Lock()
-	usesAcks0 := s.up.renewal.usesAcks0
-	s.mu.Unlock()
+	usesAcks0 := s.usesAcks0()
 	switch {
 	case isReading && canHalf && !usesAcks0: // the end follows in linger
 	case !unread && (peer.IsReset(cause) || s.up.wasReset.Load()):
@@ -86,7 +84,10 @@ func (s *Session) linger() {
 		now := s.cfg.Clock.Now()
 		if s.out.mayHaveUnread() {
 			seenUnreadAt = now
-		} else if !isProducer || now-seenUnreadAt >= int64(readGrace) {
+		} else if !isProducer {
+			return
+		} else if now-seenUnreadAt >= int64(readGrace) {
+			s.awaitRemoteClose(half)
 			return
 		}
 		s.socket.SetReadDeadline(time.Now().Add(5 * time.Millisecond))
@@ -95,6 +96,24 @@ func (s *Session) linger() {
 			return
 		}
 	}
+}
+
+// awaitRemoteClose ends the responses, but still discards requests until the client closes, too. Nobody can see whether
+// a client on another machine has read its responses. If it has paused, its next request must not meet a reset.
+func (s *Session) awaitRemoteClose(half peer.HalfCloser) {
+	_, isLocal := s.cfg.Neighbour(s.socket)
+	left := HalfCloseTimeout - time.Duration(s.cfg.Clock.Now()-s.out.wroteAt.Load())
+	if isLocal || left <= 0 || s.usesAcks0() || half.CloseWrite() != nil {
+		return
+	}
+	s.socket.SetReadDeadline(time.Now().Add(left))
+	io.Copy(io.Discard, s.socket)
+}
+
+func (s *Session) usesAcks0() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.up.renewal.usesAcks0
 }
 
 // mayLinger reports whether a client that has been waited for since a time gets more. In a shutdown, that is more than

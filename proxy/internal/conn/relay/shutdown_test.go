@@ -71,9 +71,10 @@ func TestShutdownUnderABusyProducer(t *testing.T) {
 }
 
 // stopWithUnreadAnswer begins a shutdown while the answer to a request lies unread in its client's socket.
-func stopWithUnreadAnswer(t *testing.T, req kmsg.Request) (c *Client, began time.Time, wait func()) {
+func stopWithUnreadAnswer(t *testing.T, where func(*Rig), req kmsg.Request) (c *Client, began time.Time, wait func()) {
 	t.Helper()
 	r := NewRig(t, Patient)
+	where(r)
 	c = r.Dial(t)
 	c.Send(req)
 	Eventually(t, "the answer has arrived", func() bool { return peer.Unread(c.Conn) > 0 })
@@ -89,10 +90,26 @@ func stopWithUnreadAnswer(t *testing.T, req kmsg.Request) (c *Client, began time
 func TestNoResetBeforeTheAnswersAreRead(t *testing.T) {
 	t.Parallel()
 	req := ProduceRequest(9, 1, Plain(0, "a", 7))
-	c, began, wait := stopWithUnreadAnswer(t, req)
+	c, began, wait := stopWithUnreadAnswer(t, onSameMachine, req)
 	id := c.Next
 	for range 3 {
 		if err := c.SendQuietly(req); err != nil && time.Since(began) < relay.HalfCloseTimeout {
+			t.Fatal(err)
+		}
+	}
+	Expect(t, "answer", AnswersOf(c.Receive(req, id)), []Answer{{0, 0, 0}})
+	wait()
+}
+
+// The same for a producer on another machine, which reads nothing for half a second.
+func TestNoResetForARemoteProducerThatPauses(t *testing.T) {
+	t.Parallel()
+	req := ProduceRequest(9, 1, Plain(0, "a", 7))
+	sent := time.Now()
+	c, _, wait := stopWithUnreadAnswer(t, onAnotherMachine, req)
+	id := c.Next
+	for end := time.Now().Add(relay.HalfCloseTimeout / 2); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if err := c.SendQuietly(req); err != nil && time.Since(sent) < relay.HalfCloseTimeout {
 			t.Fatal(err)
 		}
 	}
@@ -105,7 +122,7 @@ func TestNoResetBeforeTheAnswersAreRead(t *testing.T) {
 func TestNoEndBeforeTheAnswersAreRead(t *testing.T) {
 	t.Parallel()
 	req := ProduceRequest(9, 1, Plain(0, "a", 7))
-	c, began, wait := stopWithUnreadAnswer(t, req)
+	c, began, wait := stopWithUnreadAnswer(t, onSameMachine, req)
 	id := c.Next
 	time.Sleep(relay.HalfCloseTimeout * 3 / 2)
 	if end, ok := peer.Neighbour(c.Conn); ok && end.Closed && time.Since(began) < 4*relay.HalfCloseTimeout {
