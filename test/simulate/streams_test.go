@@ -274,3 +274,13 @@ func TestJobIsHalvedBeforeItWritesATombstone(t *testing.T) {
 	}
 	check(t, drawElections(227), options{mayBeSlow: true})
 }
+
+// Oncegate is killed while a slot with ids holds a value without one. Its retry must not be stored again, behind a newer value.
+func TestValueBesideIDsOutlivesAKill(t *testing.T) {
+	p := drawFaults(186)
+	p.streams, p.faults = p.streams[:1], p.faults[1:2]
+	p.streams[0].compressed = 0
+	if w := check(t, p, options{}); len(w.struck) != 1 || w.sum.duplicates > 0 {
+		t.Errorf("%d faults have caused %d duplicates", len(w.struck), w.sum.duplicates)
+	}
+}

@@ -23,7 +23,7 @@ import (
 // Then come the notes, 376 bytes each:
 //
 //	  0  state       uint32, see below
-//	  4  sum         uint32, the checksum of the bytes from 24 on; see Dependent
+//	  4  sum         uint32, the checksum of the bytes from 24 on; see Dependent and ReadOnly
 //	  8  offset      int64, where the batch is in the log; −1 if that is not known
 //	 16  stored      int64, offset XOR magic if the batch is stored; otherwise anything else
 //	 24  order       uint64; later notes have higher numbers
@@ -116,8 +116,14 @@ func InChain(before int32) Position { return Position(before) + 1 }
 // another checksum, and they don't use the file.
 const Dependent Position = 1 << 31
 
+// ReadOnly is added to the position of a batch whose slot may only be read, since ids are pending in it. Releases up to
+// 0.5.0 would write into the slot, so such a note has another checksum, too.
+const ReadOnly Position = 1 << 30
+
+const flags = Dependent | ReadOnly
+
 // Before is the reverse of InChain. It returns 0 for Alone.
-func (p Position) Before() int32 { return int32(max(p&^Dependent, 1) - 1) }
+func (p Position) Before() int32 { return int32(max(p&^flags, 1) - 1) }
 
 func noteAt(i uint64) int { return headerBytes + int(i)*noteBytes }
 
@@ -126,5 +132,5 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
 func (f *fixed) checksum() uint32 {
-	return checksum(unsafe.Slice((*byte)(unsafe.Pointer(f)), unsafe.Sizeof(*f))) ^ uint32(f.Position&Dependent)
+	return checksum(unsafe.Slice((*byte)(unsafe.Pointer(f)), unsafe.Sizeof(*f))) ^ uint32(f.Position&flags)
 }

@@ -181,6 +181,9 @@ func (n *Note) Bytes() []byte { return n.of.memory.all[n.data:][:n.length:n.leng
 // Sends reports whether the next process has to send the batch again.
 func (n *Note) Sends() bool { return n.state.Load() == stateSend }
 
+// IsReadOnly reports whether there is a note, and its position has ReadOnly.
+func (n *Note) IsReadOnly() bool { return n != nil && n.Position&ReadOnly != 0 }
+
 // LeaveToClient records that only the client may send the batch again, not the next process.
 func (n *Note) LeaveToClient() {
 	if n != nil {

@@ -1,6 +1,7 @@
 package keys_test
 
 import (
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -74,5 +75,35 @@ func TestBatchWithoutIDsKeepsItsPlaceAfterAKill(t *testing.T) {
 	c = NewJournaled(t, first.Broker, first.Snapshot(t), ByHeader, func(c *proxy.Config) { c.GiveUp = time.Minute }).Dial(t)
 	for offset, retry := range []Batch{withID, without} {
 		Expect(t, "the retry's offset", c.Produce(ProduceRequest(9, 1, retry))[0].Offset, int64(offset))
+	}
+}
+
+// A batch in flight at a kill has values with and without an id. Its retry is stored once. After its success, an equal
+// value without an id is a new message.
+func TestValuesBesideIDsAcrossKills(t *testing.T) {
+	t.Parallel()
+	for _, stored := range []bool{true, false} {
+		for _, kills := range []int{1, 2} {
+			t.Run(fmt.Sprintf("stored: %v, kills: %d", stored, kills), func(t *testing.T) {
+				t.Parallel()
+				store := storeThatOutlivesKills(t, "journal")
+				r, c, handled := NewUnanswered(t, []bool{stored}, ByHeader, store)
+				restart := func() *Client {
+					r = NewJournaled(t, r.Broker, r.Snapshot(t), ByHeader, store, func(c *proxy.Config) { c.GiveUp = time.Minute })
+					return r.Dial(t)
+				}
+				c.Send(ProduceRequest(9, 1, Mixed("AbC")))
+				Eventually(t, "it is on its way", handled)
+				for range kills {
+					c = restart()
+				}
+				Expect(t, "the retry's error", c.Produce(ProduceRequest(9, 1, Mixed("AbC")))[0].Code, 0)
+				Expect(t, "records after the retry", c.End(0), 3)
+				Expect(t, "another batch's error", c.Produce(ProduceRequest(9, 1, Mixed("De")))[0].Code, 0)
+				c = restart()
+				Expect(t, "the equal values' error", c.Produce(ProduceRequest(9, 1, Mixed("ACD")))[0].Code, 0)
+				Expect(t, "records at the end", c.End(0), 8)
+			})
+		}
 	}
 }

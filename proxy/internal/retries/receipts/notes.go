@@ -32,6 +32,7 @@ func journalEntry(at stamp.Place, topic Topic, slot stamp.Slot, now int64) journ
 func (r *Table) Sending(b *Batch, at journal.Position, topic Topic, now int64, mayResend bool, bytes []byte, chunk *frame.Chunk) {
 	entry := journalEntry(b.Place, topic, b.Slot, now)
 	mayResend = mayResend && topic.Name != "" && topic.ID != [16]byte{}
+	b.forget() // a note of an earlier attempt would outlive the client's success
 	b.topic, b.note = topic, r.cfg.Journal.SentAt(&entry, at, mayResend, bytes, chunk)
 }
 

@@ -230,9 +230,8 @@ func (r *Table) Read(u Unread, batch []byte) {
 	r.change(func(t *stamp.Table) {
 		c := u.copy
 		t.Read(c, u.records)
-		// The next process would write into the slot of each copy in the journal. So a copy whose slot may
-		// only be read must not be there.
-		if c.Gone() || c.Searches >= MaxSearches {
+		// The next process would write into a slot that may only be read, unless the note forbids that.
+		if c.Gone() || c.Searches >= MaxSearches && !u.note.IsReadOnly() {
 			u.note.Remove()
 		} else if r.cfg.Journal != nil {
 			entry := journalEntry(c.Place, u.topic, c.Slot, c.Since())

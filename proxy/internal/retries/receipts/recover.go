@@ -33,6 +33,10 @@ func (r *Table) Recover(handle func(Topic) uint32) Recovered {
 		}
 		r.change(func(t *stamp.Table) {
 			c := t.Open(at, n.Slot, stamp.Unknown, unknownOffset, n.At)
+			if n.IsReadOnly() {
+				t.Learn(c, stamp.Taken, unknownOffset)
+				c.Searches = MaxSearches // no broker has said that the slot is filled, so one search is final
+			}
 			if n.Position != journal.Alone {
 				r.locations[c] = Location{Before: n.Position.Before(), Near: unknownOffset}
 			}

@@ -1,8 +1,11 @@
 package stamping
 
 import (
+	"time"
+
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
@@ -13,8 +16,8 @@ import (
 // open copy, too.
 //
 // Other writers may fill the batch's slot with the records that have ids, and they rely on the size of the
-// batch in it. So the copy gets the state Taken: its retry reads the slot, and never writes into it. For the
-// same reason the copy is not in the journal, since the next process would write it again.
+// batch in it. So the copy gets the state Taken: its retry reads the slot, and never writes into it. Its note
+// in the journal tells the next process the same.
 
 // InSlot implements keying.Receipts.
 func (s *Step) InSlot(part *writer.Part, written []byte) {
@@ -34,6 +37,13 @@ func (s *Step) InSlot(part *writer.Part, written []byte) {
 	st.Location = receipts.Location{Before: part.Before, Near: part.Near}
 	if digests != nil {
 		st.Records = digests
+	}
+	if s.cfg.Journal != nil && st.Copy == nil { // an open copy has its note already
+		if written == nil {
+			written = part.Batch
+		}
+		at := journal.InChain(part.Before) | journal.ReadOnly
+		s.cfg.Receipts.Sending(&st.Batch, at, s.topicOf(part), time.Now().UnixMilli(), false, written, part.Chunk)
 	}
 	if s.client.MissesRecorded.Load() { // nobody waits for this connection's lock any more
 		s.ReadMissed(s.missOne(p, part.Index))

@@ -33,19 +33,23 @@ func (s *Step) Stamped(part *writer.Part) {
 		// After a kill, the next process may send the batch again only for a client on this machine. Another
 		// client may come back through another Oncegate, and write newer values there.
 		mayResend := s.client.Host == peer.Loopback && !s.client.SASLPassthrough.Load()
-		topic := receipts.Topic{Name: part.To.Name, ID: part.To.TopicID}
-		if topic.ID == [16]byte{} {
-			topic = s.client.Topics.Describe([]byte(topic.Name), topic.ID)
-		}
 		at := journal.InChain(part.Before)
 		if !part.IsAlone {
 			at |= journal.Dependent
 		}
-		s.cfg.Receipts.Sending(&st.Batch, at, topic, time.Now().UnixMilli(), mayResend, part.Batch, part.Chunk)
+		s.cfg.Receipts.Sending(&st.Batch, at, s.topicOf(part), time.Now().UnixMilli(), mayResend, part.Batch, part.Chunk)
 	}
 	if s.client.MissesRecorded.Load() { // nobody waits for this connection's lock any more
 		s.ReadMissed(s.missOne(p, part.Index))
 	}
+}
+
+// topicOf returns how the journal names the topic of a part.
+func (s *Step) topicOf(part *writer.Part) receipts.Topic {
+	if part.To.TopicID == [16]byte{} {
+		return s.client.Topics.Describe([]byte(part.To.Name), part.To.TopicID)
+	}
+	return receipts.Topic{Name: part.To.Name, ID: part.To.TopicID}
 }
 
 // Unstamped implements writer.Owner.
