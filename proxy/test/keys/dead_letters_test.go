@@ -330,11 +330,14 @@ func TestDeadLetterOfAMessageOvertakenBeforeARestart(t *testing.T) {
 	r.keeps("aB")
 }
 
-// A rival was on its way into a producer's later slot when Oncegate was killed. It arrives after the next Oncegate has
-// asked the broker about that producer.
+// A rival was on its way into a producer's first or second slot when Oncegate was killed. It arrives just before the
+// retry's write.
 func TestDeadLetterOfAMessageOvertakenAfterARestart(t *testing.T) {
 	t.Parallel()
-	for _, isOvertaken := range []bool{false, true} {
+	for _, tc := range []struct {
+		earlier     string // the producer's earlier message, if any
+		isOvertaken bool
+	}{{"", false}, {"", true}, {"x", false}, {"x", true}} {
 		r := lettersRig{Rig: NewRig(t, ByHeader, withDeadLetters), t: t}
 		audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
 		direct := r.Direct(t)
@@ -344,16 +347,19 @@ func TestDeadLetterOfAMessageOvertakenAfterARestart(t *testing.T) {
 			b.PID, b.Epoch, b.First = producerID, 0, first
 			return ProduceRequest(9, -1, b)
 		}
-		Expect(t, "an earlier batch", direct.Produce(request(0, "x", "0"))[0].Code, 0)
+		slot := int32(len(tc.earlier))
+		if slot > 0 {
+			Expect(t, "an earlier batch", direct.Produce(request(0, tc.earlier, "0"))[0].Code, 0)
+		}
 
 		underWay, goOn := holdFirstWrite(r.Broker)
-		c, retry := r.Dial(t), request(1, "a", "1")
+		c, retry := r.Dial(t), request(slot, "a", "1")
 		id := c.Send(retry)
 		<-underWay
-		want := []string{"ax", ""}
-		if isOvertaken {
-			Expect(t, "the rival", direct.Produce(request(1, "B", "1"))[0].Code, 0)
-			want = []string{"Bx", "a"}
+		want := []string{"a" + tc.earlier, ""}
+		if tc.isOvertaken {
+			Expect(t, "the rival", direct.Produce(request(slot, "B", "1"))[0].Code, 0)
+			want = []string{"B" + tc.earlier, "a"}
 		}
 		close(goOn)
 		Expect(t, "the retry", AnswersOf(c.Receive(retry, id))[0].Code, 0)

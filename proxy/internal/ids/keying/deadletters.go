@@ -82,10 +82,9 @@ func (j *job) writeLetters() error {
 // next turn, as repeats.
 //
 // Without a success for the write, a stored id says nothing: the slot may have freed it, and another batch stored it.
-// And a slot of a client's producer id may hold a rival of an earlier process, which nobody knows.
 func (j *job) noteSurelyStored() {
 	kb, l := j.kb, &j.deadLetters
-	if !l.ownsSlot || j.last.Outcome != core.Stored || kb.Verdict.Claim.Borrowed() && j.foundFull {
+	if !l.ownsSlot || j.last.Outcome != core.Stored || j.mayHoldUnknownRival() {
 		return
 	}
 	stored := j.cfg.Keys.StoredRecords(kb)

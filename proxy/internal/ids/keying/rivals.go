@@ -12,12 +12,20 @@ import (
 // dead-letter=, the owner looks for rivals after its acknowledgement. It writes dead letters for the records that
 // rivals may have replaced.
 
-// wasFullBeforeClaim reports whether the broker's response shows that the last turn's slot was filled before it was
-// claimed. That can happen when a client's producer id is reused. Its first slot is used without asking the broker,
-// and the rivals in an earlier process are not known.
+// mayHoldUnknownRival reports whether the slot of the last write has a client's producer id, and may have been full before.
+// A rival in an earlier process may then have filled it, and nobody knows of that one.
+//
+// Kafka shows a full slot by a log append time. A topic that has such times anyway gets needless letters for the first
+// batches of a producer.
+func (j *job) mayHoldUnknownRival() bool {
+	return j.kb.Verdict.Claim.Borrowed() && (j.foundFull || j.last.Response.LogAppendTime >= 0)
+}
+
+// wasFullBeforeClaim reports whether the last turn's slot may have been filled before it was claimed. That can happen when
+// a client's producer id is reused, since its first slot is used without asking the broker.
 func (j *job) wasFullBeforeClaim() bool {
 	slot, a := j.written.slot, &j.last.Response
-	return j.kb.ReusesProducerID && slot.First == 0 && a.ErrorCode == wire.None && a.BaseOffset < slot.From
+	return j.kb.ReusesProducerID && slot.First == 0 && a.ErrorCode == wire.None && (a.BaseOffset < slot.From || j.mayHoldUnknownRival())
 }
 
 // mayHaveRivalsOrder reports whether an acknowledged slot may hold a rival's batch, with the same ids in another order.

@@ -267,8 +267,6 @@ func (j *job) noteSlot(res *resolve.Result) error {
 	identity := kb.Identity
 	identity.Partition = slot.Partition // equal sequence numbers in two partitions are different records
 	got, err := k.ReadStored(j.ctx, res.Held, kb.Rule, &identity, func() {})
-	// With LogAppendTime, the broker's response does not show that the slot was full.
-	j.foundFull = j.foundFull || hasOtherContent(got.Records, kb.Written())
 	switch {
 	case err != nil:
 		return err
@@ -286,17 +284,6 @@ func (j *job) noteSlot(res *resolve.Result) error {
 	return nil
 }
 
-// hasOtherContent reports whether a record in the log has the id of one that was written, but not its content.
-func hasOtherContent(logged, written []keys.Record) bool {
-	stored := make(map[keys.Key]keys.Place, len(logged))
-	for _, r := range logged {
-		stored[r.Key] = r.At(0, step.UnknownOffset)
-	}
-	return slices.ContainsFunc(written, func(r keys.Record) bool {
-		place, isLogged := stored[r.Key]
-		return isLogged && !hasNoKey(r) && r.Differs(place)
-	})
-}
 
 // holdsOwnBatch reports whether the log shows the batch of a last turn that has records without an id. Nobody else
 // writes those, and a further turn would write them again.
