@@ -284,7 +284,6 @@ func (j *job) noteSlot(res *resolve.Result) error {
 	return nil
 }
 
-
 // holdsOwnBatch reports whether the log shows the batch of a last turn that has records without an id. Nobody else
 // writes those, and a further turn would write them again.
 func (j *job) holdsOwnBatch(logged []keys.Record) bool {
