@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/test/kafka"
 )
@@ -31,6 +32,7 @@ func TestTooFewReplicas(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		st.requireReplicas(t, "1")
 		time.Sleep(margin)
+		st.advanceHighWatermarks(t, 1)
 	}})
 	st.recount(t)
 	for _, p := range st.playing() {
@@ -38,6 +40,24 @@ func TestTooFewReplicas(t *testing.T) {
 			t.Errorf("no verdict: the fault has missed %s: with Kafka alone it has waited for %v at most", p.Name, longest)
 		}
 	}
+}
+
+// advanceHighWatermarks appends a filler to one partition of each topic.
+//
+// If Kafka appends a batch just as min.insync.replicas rises, the high watermark stays before it. A lower setting does
+// not move it, only the next append does. Until then that producer's connection is stuck, with or without Oncegate.
+func (st *stage) advanceHighWatermarks(t *testing.T, partition int32) {
+	t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(st.cluster.Bootstrap()[0]), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite())
+	must(t, err)
+	defer client.Close()
+	var fillers []*kgo.Record
+	for topic := range st.sides() {
+		fillers = append(fillers, &kgo.Record{Topic: topic, Partition: partition, Key: []byte(fillerKey)})
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), longest)
+	defer cancel()
+	must(t, client.ProduceSync(ctx, fillers...).FirstErr())
 }
 
 // requireReplicas sets min.insync.replicas for all topics.

@@ -49,6 +49,9 @@ func (m *message) noteReached(set map[int32]bool) {
 	}
 }
 
+// fillerKey is the key of the records that a test itself appends. They are no messages.
+const fillerKey = "filler"
+
 // nameOf returns the name of a record's message.
 func nameOf(r *kgo.Record) string {
 	if version, _, isRow := strings.Cut(string(r.Value), ":"); isRow {
@@ -197,6 +200,9 @@ func (s *side) stored(r *kgo.Record) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ends[r.Partition], s.epochs[r.Partition] = r.Offset+1, r.LeaderEpoch
+	if string(r.Key) == fillerKey {
+		return
+	}
 	m := s.message(nameOf(r))
 	if m.sent > 0 && m.value() != string(r.Value) {
 		return
