@@ -59,6 +59,8 @@ func checkFor(sidecar map[string]any) map[string]any {
 	c["name"] = checkName
 	startup, _ := sidecar["startupProbe"].(map[string]any)
 	seconds, _ := startup["failureThreshold"].(float64)
-	c["args"] = []string{"config", fmt.Sprintf("--startup=%.0fs", max(seconds, 1))}
+	// With --env, a failure prints only its reason. The pod's status has just the end of the log, and a table on standard
+	// output could come after the reason.
+	c["args"] = []string{"config", "--env", fmt.Sprintf("--startup=%.0fs", max(seconds, 1))}
 	return c
 }
