@@ -148,8 +148,8 @@ func (b *book) verify() {
 			if len(m.tries) > 1 && m.of.isShielded() {
 				failed.add(m)
 			}
-			b.w.sum.duplicates += len(m.offsets) - 1
-			if b.w.dedup && len(m.offsets)-1 > allowedDuplicates(m, row) {
+			b.w.sum.duplicates += m.spareCopies()
+			if b.w.dedup && m.spareCopies() > allowedDuplicates(m, row) {
 				twice.add(m, m.offsets)
 			}
 		}
@@ -163,16 +163,25 @@ func (b *book) verify() {
 
 func (m *message) lastOffset() int64 { return m.offsets[len(m.offsets)-1] }
 
+// spareCopies returns how many copies of a message pay for no message.
+func (m *message) spareCopies() int { return len(m.offsets) - 1 - m.lent }
+
 // shareCopies gives each message without a copy a spare one of an equal message. Equal messages differ
 // only in their timestamps, so the open copy of one may pay for the other. A message that directly
 // follows an equal one changes no value, so for the order it lies where that one does.
 func shareCopies(row []*message) {
 	for n, m := range row {
-		i := slices.IndexFunc(row, func(x *message) bool { return len(m.offsets) == 0 && x.content == m.content && len(x.offsets) > 1 })
-		if i >= 0 {
+		if len(m.offsets) > 0 {
+			continue
+		}
+		followsEqual := n > 0 && row[n-1].content == m.content && len(row[n-1].offsets) > 0
+		if followsEqual && row[n-1].spareCopies() > 0 {
+			row[n-1].lent++
+			m.offsets = []int64{row[n-1].lastOffset()}
+		} else if i := slices.IndexFunc(row, func(x *message) bool { return x.content == m.content && x.spareCopies() > 0 }); i >= 0 {
 			m.offsets = []int64{row[i].lastOffset()}
 			row[i].offsets = row[i].offsets[:len(row[i].offsets)-1]
-			if n > 0 && row[n-1].content == m.content && len(row[n-1].offsets) > 0 {
+			if followsEqual {
 				m.offsets[0] = max(m.offsets[0], row[n-1].lastOffset())
 			}
 		}

@@ -24,6 +24,7 @@ type message struct {
 
 	offsets   []int64      // of its copies in the log
 	refusals  [][]*message // the batches with it that a fault made a broker refuse
+	lent      int          // how many of its copies pay for the equal message after it; see shareCopies
 	compacted bool         // the cleaner removed a copy after a fault, and before the success
 }
 

@@ -284,3 +284,9 @@ func TestValueBesideIDsOutlivesAKill(t *testing.T) {
 		t.Errorf("%d faults have caused %d duplicates", len(w.struck), w.sum.duplicates)
 	}
 }
+
+// After a kill, a tombstone is stored again, and its first copy pays for the equal one after it. The referee must not
+// take that copy from an earlier tombstone.
+func TestEqualTombstonesShareTheirCopies(t *testing.T) {
+	check(t, drawHidden(95), options{})
+}
