@@ -209,11 +209,15 @@ func countAll(t *testing.T, k *kafka.Cluster, topic string) map[string]int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
-	ends, err := k.Admin().ListEndOffsets(ctx, topic)
-	if err == nil {
-		err = ends.Error()
+	var ends kadm.ListedOffsets
+	var err error
+	hasEnds := func() bool {
+		if ends, err = k.Admin().ListEndOffsets(ctx, topic); err == nil {
+			err = ends.Error()
+		}
+		return err == nil
 	}
-	if err != nil {
+	if !wait.For(wait.Limit, hasEnds) { // a new leader tells no offsets until its followers have fetched
 		t.Fatal(err)
 	}
 	left := int64(0)
