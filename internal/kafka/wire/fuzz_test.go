@@ -76,11 +76,12 @@ func FuzzProduceResponse(f *testing.F) {
 		}
 		i := 0
 		for _, topic := range decoded.(*kmsg.ProduceResponse).Topics {
+			name, _ := asKafkaReads([]byte(topic.Topic))
 			for _, part := range topic.Partitions {
 				got := &r.Partitions[i]
 				i++
 				if got.Index != part.Partition || got.ErrorCode != part.ErrorCode || got.BaseOffset != part.BaseOffset || got.LogAppendTime != part.LogAppendTime ||
-					string(got.Topic) != topic.Topic || got.TopicID != topic.TopicID || got.start > got.end || got.end > len(frame) {
+					!bytes.Equal(got.Topic, name) || got.TopicID != topic.TopicID || got.start > got.end || got.end > len(frame) {
 					t.Fatalf("%+v, where kmsg has %+v", got, part)
 				}
 			}

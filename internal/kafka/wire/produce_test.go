@@ -45,10 +45,12 @@ func checkAgainstKmsg(t interface{ Fatalf(string, ...any) }, p *Produce, frame [
 			if got.TopicIndex != ti || got.Index != part.Partition || !bytes.Equal(frame[got.Start:got.End], part.Records) {
 				t.Fatalf("partition %d: %+v", i, got)
 			}
-			if string(got.Topic) != topic.Topic || got.TopicID != topic.TopicID {
+			if name, _ := asKafkaReads([]byte(topic.Topic)); !bytes.Equal(got.Topic, name) || got.TopicID != topic.TopicID {
 				t.Fatalf("topic of partition %d: %+v", i, got)
 			}
-			if found := p.Find(got.Topic, got.TopicID, got.Index); found != i {
+			// A partition may be there twice if a topic's name is malformed.
+			found := p.Find(got.Topic, got.TopicID, got.Index)
+			if found < 0 || found != i && got.Problem != BatchBadTopic && p.Partitions[found].Problem != BatchBadTopic {
 				t.Fatalf("partition %d is found at %d", i, found)
 			}
 			i++
