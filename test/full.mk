@@ -71,10 +71,13 @@ defaults: ## client libraries with nothing set but their bootstrap server, each 
 pods: tools ## the chart with real pods, on a node of its own or in the cluster of PODS_KUBECONFIG; needs root (PODS: flags such as -test.short)
 	test/pods/run.sh $(PODS)
 
+# Now and then, Go's fuzzer takes the end of its own time for a failure, and has no input to show. It then runs once more.
 FUZZTIME = 8s
 fuzz: ## every parser, and whole connections; FUZZTIME (a time, or executions such as 1000000x) each
 	@git grep -o '^func Fuzz[[:alnum:]_]*' -- '*_test.go' | while IFS=': ' read -r file _ name; do \
-		$(TEST) -v -run "^$$name$$" -fuzz "^$$name$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x ./$$(dirname $$file) || exit 1; \
+		fuzz() { out=$$($(TEST) -v -run "^$$name$$" -fuzz "^$$name$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x ./$$(dirname $$file) 2>&1); }; \
+		fuzz || { printf '%s\n' "$$out" | grep -qx ' *context deadline exceeded' && fuzz; }; \
+		code=$$?; printf '%s\n' "$$out"; test $$code = 0 || exit 1; \
 	done
 
 ## For work on one subject
