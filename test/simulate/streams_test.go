@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	traceFlag  = flag.Bool("trace", false, "TestStreams, TestStreamPlans and TestKafkaAlone print the trace of each run")
+	traceFlag  = flag.Bool("traces", false, "TestStreams, TestStreamPlans and TestKafkaAlone print the trace of each run")
 	shrinkFlag = flag.Bool("shrink", false, "TestStreams reduces each plan that fails")
 )
 
@@ -81,7 +81,7 @@ func TestStreams(t *testing.T) {
 			})
 			t.Logf("%d seeds", runs)
 			if len(broken) > 0 {
-				repeat := fmt.Sprintf("go test ./test/simulate -count=1 -v -run 'TestStreams/%s' -trace -seed N", kind.name)
+				repeat := fmt.Sprintf("go test ./test/simulate -count=1 -v -run 'TestStreams/%s' -traces -seed N", kind.name)
 				t.Logf("The seeds that fail: %v\nTo repeat one:\n\n  %s", broken, repeat)
 			}
 		})
