@@ -28,7 +28,7 @@ const (
 	// Then submit the batch again with Sure set.
 	Confirm
 	// Drop means that the batch is a retry, and its client has closed the connection. Don't send it. The
-	// copies stay open for the client's next retry.
+	// copies stay open for the client's next retry. Claims names the receipts that match; none is spent.
 	Drop
 	// Ask is about compaction: a record with a record key looks like a retry. Ask whether the topic is
 	// compacted, and where the log ends. Pass both to Tail.Asked, and submit the batch again.
@@ -56,7 +56,7 @@ type Question struct {
 // Verdict is the result of Submit. The comment of a field names the kinds for which it is set.
 type Verdict struct {
 	Kind   Kind
-	Claims []Claim // LeaveOut, Fill: one for each record of the batch
+	Claims []Claim // LeaveOut, Fill, Drop: one for each record of the batch
 	Copy   *Copy   // Fill, Search, Drop
 	Whole  bool    // Fill: the batch has exactly the records that the slot was made for
 	From   int64   // Read: the offset at which to start
@@ -125,7 +125,7 @@ func (t *Table) decide(q Question) Verdict {
 		}
 		return Verdict{Kind: New}
 	case q.Gone:
-		return Verdict{Kind: Drop, Copy: c}
+		return Verdict{Kind: Drop, Claims: claims, Copy: c}
 	case c.State == OnTheWay && (c.refilling != nil || !c.isRetriedBy(q.Records)):
 		return Verdict{Kind: Wait}
 	case !q.Sure:

@@ -36,3 +36,32 @@ func TestMessagesBeforeAnEndAreStored(t *testing.T) {
 	Eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 	Expect(t, "log", direct.Values(), "w"+letters)
 }
+
+// A client loses its connection again while it retries. The retry's batch begins with a message that equals
+// one before it on that connection. That message is new, but the rest of the batch is still a retry.
+func TestRetryBesideAnEqualMessageBeforeAnEnd(t *testing.T) {
+	t.Parallel()
+	r := NewRig(t, Patient)
+	r.HangUp(t, r.Dial(t), Plain(0, "ab", 7))
+	r.AwaitSessions(t, 0)
+	equal, retry := ProduceRequest(9, 1, Plain(0, "e", 7)), ProduceRequest(9, 1, Plain(0, "eab", 7))
+
+	c := r.Dial(t)
+	release := make(chan struct{})
+	held := r.HoldProduce(release)
+	c.Send(equal)
+	<-held
+	client := r.TheSession(t).Client().Digest()
+	r.Receipts.BeginDisconnect(client) // the retry is decided on after the end
+	c.Send(retry)
+	c.Conn.Close()
+	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == 2 })
+	close(release)
+	r.Receipts.EndDisconnect(client)
+	r.AwaitSessions(t, 0)
+
+	c = r.Dial(t)
+	Expect(t, "error code", c.Produce(equal)[0].Code, 0)
+	Expect(t, "error code", c.Produce(retry)[0].Code, 0)
+	Expect(t, "log", c.Values(), "abee")
+}

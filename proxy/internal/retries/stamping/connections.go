@@ -2,6 +2,7 @@ package stamping
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -41,12 +42,12 @@ func (s *Step) noteOpened(c *stamp.Copy) {
 	s.openedByDisconnect[c] = true
 }
 
-// isOpenedByDisconnect reports whether a copy is open because this connection has ended. A batch that came
-// over this connection was sent before that, so it can't be the copy's retry.
-func (s *Step) isOpenedByDisconnect(c *stamp.Copy) bool {
+// withoutOpenedByDisconnect removes the copies that are open because this connection has ended. A batch that came
+// over this connection was sent before that, so it can't be their retry. It may still be the retry of the others.
+func (s *Step) withoutOpenedByDisconnect(copies []*stamp.Copy) []*stamp.Copy {
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	return s.openedByDisconnect[c]
+	return slices.DeleteFunc(copies, func(c *stamp.Copy) bool { return s.openedByDisconnect[c] })
 }
 
 // otherBroker is a connection of the client to another broker, over which it has written to a batch's partition.

@@ -104,11 +104,12 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 			st.Records = r.digests
 			return nil
 		case stamp.Drop:
-			if s.isOpenedByDisconnect(v.Copy) {
+			retried := s.withoutOpenedByDisconnect(copiesOf(v.Claims))
+			if len(retried) == 0 {
 				st.Records = r.digests
 				return nil
 			}
-			if !r.fillsGap && receipts.IsInDoubt(v.Copy) {
+			if !r.fillsGap && slices.ContainsFunc(retried, receipts.IsInDoubt) {
 				r.fillsGap = true
 				continue
 			}
