@@ -27,8 +27,8 @@ const (
 	// Confirm means that the batch looks like a retry. Check that the topic was not deleted and created again.
 	// Then submit the batch again with Sure set.
 	Confirm
-	// Drop means that the batch is a retry, and its client has closed the connection. Don't send it. The
-	// copies stay open for the client's next retry. Claims names the receipts that match; none is spent.
+	// Drop means that the batch is a retry, and its client has closed the connection. Don't send the
+	// records that Claims names. Their receipts stay open for the client's next retry.
 	Drop
 	// Ask is about compaction: a record with a record key looks like a retry. Ask whether the topic is
 	// compacted, and where the log ends. Pass both to Tail.Asked, and submit the batch again.

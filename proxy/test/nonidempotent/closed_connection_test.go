@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
@@ -43,25 +45,48 @@ func TestRetryBesideAnEqualMessageBeforeAnEnd(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, Patient)
 	r.HangUp(t, r.Dial(t), Plain(0, "ab", 7))
-	r.AwaitSessions(t, 0)
 	equal, retry := ProduceRequest(9, 1, Plain(0, "e", 7)), ProduceRequest(9, 1, Plain(0, "eab", 7))
+	closeAfter(t, r, equal, retry)
 
+	c := r.Dial(t)
+	Expect(t, "error code", c.Produce(equal)[0].Code, 0)
+	Expect(t, "error code", c.Produce(retry)[0].Code, 0)
+	Expect(t, "log", c.Values(), "abee")
+}
+
+// A job exits without waiting for its last batch, and runs again. Its message "z" is the same in each run, and so looks
+// like a retry. The other messages of that batch don't, even if one is equal to an earlier one on its connection.
+func TestNewMessagesBesideARetryAreStored(t *testing.T) {
+	t.Parallel()
+	r := NewRig(t, Patient)
+	r.HangUp(t, r.Dial(t), Plain(0, "z", 7))
+	first, last := ProduceRequest(9, 1, Plain(0, "ea", 8)), ProduceRequest(9, 1, Plain(0, "ebzc", 8))
+	closeAfter(t, r, first, last)
+	Expect(t, "log", r.Direct(t).Values(), "zeaebc")
+
+	c := r.Dial(t)
+	for _, retry := range []*kmsg.ProduceRequest{first, last} {
+		Expect(t, "error code", c.Produce(retry)[0].Code, 0)
+	}
+	Expect(t, "log after a retry of all", c.Values(), "zeaebc")
+}
+
+// closeAfter sends two requests, and closes their connection. The first is in flight by then, and the second is
+// decided on afterwards. There must be one open copy before.
+func closeAfter(t *testing.T, r *Rig, first, second *kmsg.ProduceRequest) {
+	t.Helper()
+	r.AwaitSessions(t, 0)
 	c := r.Dial(t)
 	release := make(chan struct{})
 	held := r.HoldProduce(release)
-	c.Send(equal)
+	c.Send(first)
 	<-held
 	client := r.TheSession(t).Client().Digest()
-	r.Receipts.BeginDisconnect(client) // the retry is decided on after the end
-	c.Send(retry)
+	r.Receipts.BeginDisconnect(client) // the next decision waits
+	c.Send(second)
 	c.Conn.Close()
 	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == 2 })
 	close(release)
 	r.Receipts.EndDisconnect(client)
 	r.AwaitSessions(t, 0)
-
-	c = r.Dial(t)
-	Expect(t, "error code", c.Produce(equal)[0].Code, 0)
-	Expect(t, "error code", c.Produce(retry)[0].Code, 0)
-	Expect(t, "log", c.Values(), "abee")
 }

@@ -127,11 +127,14 @@ func (r *Table) Submit(q stamp.Question) (v stamp.Verdict, changed <-chan struct
 	return v, r.changed
 }
 
-// IsInDoubt reports whether a copy may not be stored, and is not in flight.
-func (r *Table) IsInDoubt(c *stamp.Copy) bool {
+// StatesOf returns the state of each copy.
+func (r *Table) StatesOf(copies []*stamp.Copy) (states []stamp.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return c.State == stamp.Unknown
+	for _, c := range copies {
+		states = append(states, c.State)
+	}
+	return states
 }
 
 // BeginDisconnect records that a client's connection has ended. Its open copies are not known yet, so the

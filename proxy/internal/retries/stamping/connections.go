@@ -2,11 +2,9 @@ package stamping
 
 import (
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
@@ -29,25 +27,6 @@ func (s *Step) Unregister() {
 		s.cfg.Writers.Leaves(s.identity)
 		s.identity = nil
 	}
-}
-
-// noteOpened is called for each new open copy of this connection. The caller holds the connection's lock.
-func (s *Step) noteOpened(c *stamp.Copy) {
-	if !s.client.MissesRecorded.Load() {
-		return
-	}
-	if s.openedByDisconnect == nil {
-		s.openedByDisconnect = make(map[*stamp.Copy]bool)
-	}
-	s.openedByDisconnect[c] = true
-}
-
-// withoutOpenedByDisconnect removes the copies that are open because this connection has ended. A batch that came
-// over this connection was sent before that, so it can't be their retry. It may still be the retry of the others.
-func (s *Step) withoutOpenedByDisconnect(copies []*stamp.Copy) []*stamp.Copy {
-	s.conn.Lock()
-	defer s.conn.Unlock()
-	return slices.DeleteFunc(copies, func(c *stamp.Copy) bool { return s.openedByDisconnect[c] })
 }
 
 // otherBroker is a connection of the client to another broker, over which it has written to a batch's partition.

@@ -104,16 +104,9 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 			st.Records = r.digests
 			return nil
 		case stamp.Drop:
-			retried := s.withoutOpenedByDisconnect(copiesOf(v.Claims))
-			if len(retried) == 0 {
-				st.Records = r.digests
-				return nil
+			if isDecided, err := s.drop(p, r, v.Claims); isDecided {
+				return err
 			}
-			if !r.fillsGap && slices.ContainsFunc(retried, receipts.IsInDoubt) {
-				r.fillsGap = true
-				continue
-			}
-			b.RespondLocally(step.Failure(wire.RequestTimedOut))
 		case stamp.Wait:
 			if len(r.fills) > 0 {
 				err = s.awaitFills(p, r)
@@ -171,17 +164,6 @@ func (s *Step) logStartOf(r *retry, at stamp.Place) int64 {
 		return step.UnknownOffset
 	}
 	return start.Offset
-}
-
-// mayDrop reports whether a retry need not be sent, since its client has closed the connection. But the later batches
-// of that connection are forwarded, and must not overtake a first attempt that has stored nothing. So the retry of
-// such an attempt goes on, unless the client has come back on another connection.
-func (s *Step) mayDrop(p *step.Request, r *retry) bool {
-	if !r.fillsGap {
-		return s.client.Disconnected.Load()
-	}
-	isNewest, _ := s.registerWrite(p)
-	return !isNewest
 }
 
 // confirm carries out a Confirm verdict. If the topic is missing or forbidden, the batch gets an error.
@@ -282,28 +264,34 @@ func copiesOf(claims []stamp.Claim) (all []*stamp.Copy) {
 // skipClaimed leaves out the records of batch i that have claimed a receipt, and returns a batch of the
 // others. If no record remains, it gives the batch a success.
 func (s *Step) skipClaimed(p *step.Request, i int, claims []stamp.Claim, digests []stamp.Record) (rest []byte, err error) {
-	st, remaining := &p.Stamps[i], digests[:0]
+	st, remaining := &p.Stamps[i], countNew(claims)
 	s.conn.Lock()
 	st.Claims = claims
 	s.holdClaims(p, st)
 	s.conn.Unlock()
-	for at, c := range claims {
-		if c.Copy == nil {
-			remaining = append(remaining, digests[at])
-		}
-	}
-	s.cfg.Stats.RecordsLeftOut.Add(uint64(len(claims) - len(remaining)))
-	if len(remaining) == 0 { // step.Client.CountLocalResponse counts the batch later
+	s.cfg.Stats.RecordsLeftOut.Add(uint64(len(claims) - remaining))
+	if remaining == 0 { // step.Client.CountLocalResponse counts the batch later
 		a := step.Failure(wire.None)
 		a.BaseOffset = s.cfg.Receipts.Offset(claims, step.UnknownOffset)
 		p.Batches[i].RespondLocally(a)
 		return nil, nil
 	}
-	st.Records, p.Batches[i].Shortened = remaining, true
 	part := &s.view.Partitions[i]
 	s.cfg.Stats.PartlyLeftOut.Add(1)
 	s.cfg.Stats.Clients.Retried(s.client.Name())
 	s.client.NoteStopped(stats.LeftOut, part.Topic, part.TopicID, part.Index, step.UnknownOffset)
+	return s.shorten(p, i, claims, digests)
+}
+
+// shorten returns a batch of those records of batch i that are no retries.
+func (s *Step) shorten(p *step.Request, i int, claims []stamp.Claim, digests []stamp.Record) (rest []byte, err error) {
+	remaining := digests[:0]
+	for at, c := range claims {
+		if c.Copy == nil {
+			remaining = append(remaining, digests[at])
+		}
+	}
+	p.Stamps[i].Records, p.Batches[i].Shortened = remaining, true
 	decoded, err := records.Decode(s.view.RecordsOf(i))
 	if err != nil {
 		return nil, err

@@ -67,7 +67,7 @@ type Step struct {
 
 	handlesVersion uint64 // topics.Table.Version at the time of the last findPlaces
 
-	openedByDisconnect map[*stamp.Copy]bool // see withoutOpenedByDisconnect; guarded by conn's lock
+	openedByDisconnect map[*stamp.Copy]bool // see clearOwn; guarded by conn's lock
 
 	deciding *step.Request // the request that has claimed receipts, and is not queued yet; guarded by conn's lock
 
