@@ -3,6 +3,8 @@ package records
 import (
 	"bytes"
 	"errors"
+	"runtime/debug"
+	"runtime/metrics"
 	"unsafe"
 	"weak"
 
@@ -68,10 +70,22 @@ func inflateInRoom(src []byte, codec kgo.CompressionCodecType, count int32) ([]b
 func (r *room) takeBuffer() []byte {
 	buffer := r.buffer.Value()
 	if buffer == nil {
+		collectIfTight(len(largeBuffer{}))
 		buffer = new(largeBuffer)
 		r.buffer = weak.Make(buffer)
 	}
 	return buffer[:]
+}
+
+// collectIfTight frees garbage if so many more bytes would pass the garbage collector's limit. The collector would
+// only start afterwards. A large buffer is full before it has finished, and the kernel may kill the process meanwhile.
+func collectIfTight(more int) {
+	m := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/gc/gomemlimit:bytes"}}
+	metrics.Read(m)
+	used, limit := m[0].Value.Uint64()-m[1].Value.Uint64(), m[2].Value.Uint64()
+	if used+uint64(more) > limit {
+		debug.FreeOSMemory()
+	}
 }
 
 // leaveWithBuffer is leave for a batch that goes on using its records.
