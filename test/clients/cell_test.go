@@ -68,7 +68,7 @@ const (
 // run runs a cell with its own Oncegate. A control runs without one.
 func (w *world) run(t *testing.T, c *cell) {
 	g := <-w.gates
-	defer func() { w.gates <- g }()
+	t.Cleanup(func() { w.gates <- g }) // last, once the fault proxies have freed its ports
 	topic := fmt.Sprintf("cell-%d", time.Now().UnixNano())
 	w.cluster.CreateTopicOn(t, topic, c.leader, c.leader%3+1, (c.leader+1)%3+1)
 
