@@ -21,6 +21,13 @@ tests:
           path: spec.template.metadata.annotations["oncegate.io/inject"]
           value: "false"
 
+  - it: gives kube-proxy time to find a new replica
+    template: injector/deployment.yaml
+    asserts:
+      - equal:
+          path: spec.minReadySeconds
+          value: 5
+
   - it: leaves certificates to cert-manager
     template: injector/deployment.yaml
     set:

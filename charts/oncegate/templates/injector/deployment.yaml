@@ -12,6 +12,9 @@ metadata:
     {{- include "oncegate.labels" $labels | nindent 4 }}
 spec:
   replicas: {{ .Values.injector.replicas }}
+  # An upgrade must not end before kube-proxy leads the Service's second port to the first new
+  # replica. Until then, pods may get the old sidecar.
+  minReadySeconds: 5
   selector:
     matchLabels:
       {{- include "oncegate.selector" $labels | nindent 6 }}
