@@ -48,6 +48,9 @@ func TestSentinelGoesWithItsMaster_Slow(t *testing.T) {
 			}
 			s := open(t, func(c *Config) { usualTimeout(c); c.Master = "main" }, chosen.Addr)
 			s.keep(t, 1, "a", 5)
+			// Replication is asynchronous. Once the replica has this later write, it has the id.
+			master.Do(t, "set", "later", "replicated")
+			replica.Await(t, "replicated", "get", "later")
 			stop(chosen, t)
 			stop(master, t)
 			replica.AwaitMaster(t)
