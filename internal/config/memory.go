@@ -16,8 +16,8 @@ const (
 // The rest is for memory that the collector does not count, such as the binary itself.
 const collectorShare = 0.9
 
-// minHeadroom is how much a small container keeps free. A decompressed batch can take 32 MiB before
-// the collector has made room for it.
+// minHeadroom is how much a small container keeps free. A decompressed batch can take 32 MiB even if
+// the collector finds no garbage to make room for it.
 const minHeadroom = 48 << 20
 
 // UsableMemory returns how many bytes of a container's limit the garbage collector may use.

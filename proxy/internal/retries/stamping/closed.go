@@ -9,8 +9,8 @@ import (
 )
 
 // Requests are still read after their client has closed the connection, since Kafka alone might store them. Nobody gets
-// their responses. So a retry among them spends no receipt, and is simply dropped. New records are forwarded, since
-// their program may have exited, and would never send them again.
+// their responses. So a retry among them spends no receipt, and is simply dropped. New records are forwarded if that
+// keeps their order, since their program may have exited, and would never send them again.
 
 // mayDrop reports whether a retry need not be sent, since its client has closed the connection. But the later batches
 // of that connection are forwarded, and must not overtake a first attempt that has stored nothing. So the retry of
