@@ -112,7 +112,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 		p.RememberPorts(cfg.StateDir, len(stateFiles) == 0)
 	}
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
-	health.Warnings = page
+	health.Warnings, health.Log = page, log
 	health.CommandPrefix = setup.CommandPrefix(cfg)
 	health.Registry, health.ForwardsUnchecked = settings.Keys.Registry, settings.Keys.Forward
 	health.AcceptConflicts(acceptingConflicts(cfg.IdempotencyKeys))

@@ -1,6 +1,10 @@
 package keys
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/ids/compared"
+)
 
 // A record conflicts if its id is known with other content. Usually it is skipped like any repeat. But a
 // record whose rule refuses conflicts (an "exact" record) must never be acknowledged for other content. Its whole batch
@@ -69,7 +73,7 @@ func (t *Table) Refuses(batch []Record) *Refusal {
 		if _, seen := listed[c]; c != nil && !seen {
 			listed[c] = false
 			for n := range c.records {
-				if claimed := &c.records[n]; coverageOf(claimed.Sum, claimed.Fine) != noDigest {
+				if claimed := &c.records[n]; compared.CoverageOf(claimed.Sum, claimed.Fine) != compared.Nothing {
 					first[claimed.Key] = claimed
 				}
 			}

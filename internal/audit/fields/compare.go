@@ -53,20 +53,19 @@ func (t *Table) Compare(a, b *Row, found Differences) Degree {
 			degree = InTimes
 		}
 		highest = max(highest, degree)
-		if !t.IsRare(c) {
-			found[c.Part] = max(found[c.Part], degree)
+		name := c.Part
+		if t.IsRare(c) {
+			name = nameOf(name, t.isCommon)
+		}
+		// A name that only one record of a whole table has is rather the key of a map than a flag.
+		if name != Content && (c.Rows > 1 || name != c.Part || !isField(name)) {
+			found[name] = max(found[name], degree)
 		}
 	}
 	if a.rest != b.rest || a.Content != b.Content && !inContent {
 		return InMore
 	}
 	return highest
-}
-
-// IsRare reports whether few records have a column. Its name may be content, such as a key of a map.
-func (t *Table) IsRare(c *Column) bool {
-	const oneIn = 20
-	return c.Rows < 2 || c.Rows*oneIn < len(t.Rows)
 }
 
 // Parts returns the parts with this degree or a higher one, sorted. It never returns nil.
@@ -78,7 +77,7 @@ func (d Differences) Parts(minDegree Degree) []string {
 
 // InContent reports whether one of the parts is no header.
 func (d Differences) InContent() bool {
-	return slices.ContainsFunc(d.Parts(Equal), func(part string) bool { return !strings.HasPrefix(part, "header:") })
+	return slices.ContainsFunc(d.Parts(Equal), func(part string) bool { return !isHeader(part) })
 }
 
 // Some lists the first few parts in which records differ, for use in a sentence.

@@ -1,6 +1,7 @@
 package fields
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -17,11 +18,11 @@ func tableOf(t *testing.T, values ...string) *Table {
 	var reader identity.Reader
 	for _, value := range values {
 		record := identity.Record{Value: []byte(value), Timestamp: recordTime}
-		parts, err := reader.Candidates(t.Context(), &record)
+		parts, omitted, err := reader.List(t.Context(), &record, identity.ForIDs)
 		if err != nil {
 			t.Fatal(err)
 		}
-		table.Add(&record, parts)
+		table.Add(&record, parts, omitted...)
 	}
 	return &table
 }
@@ -86,8 +87,45 @@ func TestSteadyParts(t *testing.T) {
 		`{"id":"a","a.b":{"c":1},"trace_id":"x","try":1}`:                        `json:a\.b`,
 		`{"id":"a","ts":17}`: "",
 	} {
-		if got := tableOf(t, value, value).Steady([]string{"json:id"}, Differences{"json:try": InMore}); got != want {
+		if got, err := tableOf(t, value, value).Steady([]string{"json:id"}, Differences{"json:try": InMore}); got != want || err != nil {
 			t.Errorf("%s: got %q, want %q", value, got, want)
 		}
+	}
+}
+
+func TestSteadyDropsNoField(t *testing.T) {
+	var wide string
+	for n := range identity.MaxParts {
+		wide += fmt.Sprintf(`"f%d":1,`, n)
+	}
+	item := `{"sku":1,"ts":1750000000}`
+	for fields, want := range map[string]string{
+		wide + `"total":5`: "more fields than the 16",
+		`"items":[` + item + `,` + item + `,` + item + `]`:    "all that is in json:items",
+		`"a":1,"note":"` + strings.Repeat("long ", 500) + `"`: "json:a+json:note",
+		`"a":1,"coupon":null,"refunds":[]`:                    "json:a+json:coupon+json:refunds",
+	} {
+		value := `{"id":"a","ts":1750000000,` + fields + `}`
+		got, err := tableOf(t, value, value).Steady([]string{"json:id"}, nil)
+		if got != want && (got != "" || !strings.Contains(fmt.Sprint(err), want)) {
+			t.Errorf("%.80s: got %q and %v, want %q", value, got, err, want)
+		}
+	}
+	got, _ := tableOf(t, `{"id":"a","n":1}`, `{"id":"b","n":1,"gift":{"ann":1}}`).Steady([]string{"json:id"}, nil)
+	if got != "json:n+json:gift" {
+		t.Errorf("with a rare field: got %q", got)
+	}
+}
+
+func TestATableNamesRareHeadersAndParents(t *testing.T) {
+	var table Table
+	for _, r := range []*identity.Record{recordOf(`{"by":{"ann":1}}`), recordOf(`{"by":{"bob":1}} | x-replay=yes`)} {
+		parts, _ := new(identity.Reader).Candidates(t.Context(), r)
+		table.Add(r, parts)
+	}
+	found := Differences{}
+	table.Compare(&table.Rows[0], &table.Rows[1], found)
+	if got := Some(found.Parts(InMore)); got != "header:x-replay, json:by" {
+		t.Errorf("they differ in %s", got)
 	}
 }

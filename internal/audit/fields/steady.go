@@ -1,6 +1,8 @@
 package fields
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -8,9 +10,12 @@ import (
 )
 
 // Steady returns a value for a rule's option compare=: the record key and the fields, without the times and traces,
-// the parts in differing, and the parts of the id. An object that has none of these is named as a whole. Of too many
-// parts, those near the top are chosen. Steady returns "" if no part is left.
-func (t *Table) Steady(id []string, differing Differences) string {
+// the parts in differing, and the parts of the id. An object that has none of these is named as a whole. Steady returns ""
+// if no part is left.
+//
+// A message that differs only in a part that compare= lacks is skipped as a repeat. So if compare= can't have them all,
+// Steady returns none, and an error that says why.
+func (t *Table) Steady(id []string, differing Differences) (string, error) {
 	var steady, changing []string
 	for _, c := range t.Columns {
 		_, differs := differing[c.Part]
@@ -18,29 +23,71 @@ func (t *Table) Steady(id []string, differing Differences) string {
 		case c.Kind == identity.KindHeader, c.Kind == identity.KindCloudEvents, c.IsContainer():
 		case differs, c.IsTrace(), t.IsTime(c):
 			changing = append(changing, c.Part)
-		case !t.IsRare(c) && !slices.Contains(id, c.Part):
+		case !slices.Contains(id, c.Part):
 			steady = append(steady, c.Part)
 		}
 	}
+	changes := make(map[string]bool) // the changing parts, and the objects around them
+	for _, part := range changing {
+		for path := range steps(part) {
+			changes[path] = true
+		}
+	}
+	omitted, err := t.steadyOmissions(id, changes)
+	if err != nil {
+		return "", err
+	}
 	var chosen []string
-	for _, part := range steady {
-		part = outermost(part, changing)
-		if !slices.Contains(chosen, part) && canCompare(id, append(slices.Clip(chosen), part)) {
+	for _, part := range append(steady, omitted...) {
+		part = outermost(part, changes)
+		switch name := nameOf(part, t.isCommon); {
+		case slices.Contains(chosen, part):
+		case name != part:
+			return "", cantNameAll(name)
+		case len(chosen) == identity.MaxParts:
+			return "", fmt.Errorf("the messages have more fields than the %d that compare= can name", identity.MaxParts)
+		default:
 			chosen = append(chosen, part)
 		}
 	}
-	return strings.Join(chosen, "+")
+	if len(chosen) > 0 && !canCompare(id, chosen) {
+		return "", errors.New("compare= can't name all fields of the messages, as if they have several formats")
+	}
+	return strings.Join(chosen, "+"), nil
+}
+
+// steadyOmissions returns the parts that compare= needs although they are no columns, sorted.
+func (t *Table) steadyOmissions(id []string, changes map[string]bool) (steady []string, err error) {
+	var unnamed []string
+	for o := range t.omitted {
+		c := Column{Part: o.Part, Kind: identity.KindJSON}
+		c.readName()
+		switch {
+		case o.IsPartial && (o.Part == "" || changes[o.Part]):
+			unnamed = append(unnamed, nameOf(o.Part, t.isCommon))
+		case !changes[o.Part] && !c.namesTrace && !slices.Contains(id, o.Part):
+			steady = append(steady, o.Part)
+		}
+	}
+	if len(unnamed) > 0 {
+		return nil, cantNameAll(slices.Min(unnamed))
+	}
+	slices.Sort(steady)
+	return steady, nil
+}
+
+func cantNameAll(parent string) error {
+	if !isField(parent) {
+		parent = "the value"
+	}
+	return fmt.Errorf("compare= can't name all that is in %s without its times and traces", Short(parent))
 }
 
 // outermost returns the largest object around a field that has none of the changing parts, or the field itself.
-func outermost(part string, changing []string) string {
-	for i := 0; i < len(part); i++ {
-		hasPrefix := func(other string) bool { return strings.HasPrefix(other, part[:i+1]) }
-		switch {
-		case part[i] == '\\':
-			i++
-		case part[i] == '.' && !slices.ContainsFunc(changing, hasPrefix):
-			return part[:i]
+func outermost(part string, changes map[string]bool) string {
+	for path := range steps(part) {
+		if !changes[path] {
+			return path
 		}
 	}
 	return part

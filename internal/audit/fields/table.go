@@ -23,7 +23,9 @@ type Table struct {
 	Columns []*Column
 	Memory  int64 // the approximate number of bytes in use
 
-	byPart map[string]*Column
+	byPart  map[string]*Column
+	omitted map[identity.Omission]int // in how many rows
+	common  map[string]bool           // see isCommon; nil after a change
 }
 
 // Row is a record.
@@ -83,8 +85,12 @@ const (
 // Column returns the column of a part, or nil.
 func (t *Table) Column(part string) *Column { return t.byPart[part] }
 
-// Add appends a row. parts are the record's candidates.
-func (t *Table) Add(record *identity.Record, parts []identity.Candidate) {
+// Add appends a row. parts are the record's candidates. Steady needs to know what they omit.
+func (t *Table) Add(record *identity.Record, parts []identity.Candidate, omitted ...identity.Omission) {
+	t.common = nil
+	for _, o := range omitted {
+		t.omit(o)
+	}
 	listed := list(parts)
 	r := Row{
 		Content:   digest(record.Key, record.Value),
@@ -112,6 +118,19 @@ func (t *Table) Add(record *identity.Record, parts []identity.Candidate) {
 	slices.Sort(r.cells)
 	t.Rows = append(t.Rows, r)
 	t.Memory += rowBytes + 8*int64(cap(r.cells))
+}
+
+func (t *Table) omit(o identity.Omission) {
+	if t.omitted == nil {
+		t.omitted = make(map[identity.Omission]int)
+	}
+	if len(t.omitted) >= maxColumns {
+		o = identity.Omission{IsPartial: true}
+	}
+	if t.omitted[o] == 0 {
+		t.Memory += columnBytes + int64(len(o.Part))
+	}
+	t.omitted[o]++
 }
 
 // columnFor finds or makes the column of a part. It returns nil if there are too many.

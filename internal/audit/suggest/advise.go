@@ -58,7 +58,11 @@ func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 		}
 	}
 	if t.harmless().InContent() {
-		s.Compare = j.Steady(t.parts(), t.harmless())
+		var err error
+		if s.Compare, err = j.Steady(t.parts(), t.harmless()); err != nil {
+			s.Doubts = append(s.Doubts, Remark{"no_compare", err.Error() + ", so the rule has no compare=, and a repeat with a new time counts as a conflict; " +
+				"if you choose fields yourself, a message that differs only in others counts as a repeat"})
+		}
 	}
 	if s.Compare != "" {
 		options += " compare=" + s.Compare

@@ -107,14 +107,14 @@ func (s *sampler) read(ctx context.Context, t *audit.Topic) error {
 
 func (s *sampler) take(ctx context.Context, reader *identity.Reader, e *audit.Entry, transactional bool) error {
 	record := e.Record()
-	parts, err := reader.Candidates(ctx, &record)
+	parts, omitted, err := reader.List(ctx, &record, identity.ForIDs)
 	if err != nil {
 		return err
 	}
 	if s.Registry == nil && identity.NamesSchema(&record) && (len(parts) == 0 || !isField(parts[len(parts)-1].Kind)) {
 		s.opaque++
 	}
-	s.Add(&record, parts)
+	s.Add(&record, parts, omitted...)
 	s.origins = append(s.origins, origin{e.Place(), e.Timestamp, transactional})
 	s.bytes += int64(len(e.Key) + len(e.Value))
 	for _, h := range e.Headers {

@@ -19,3 +19,23 @@ func Digest(names, content uint64, exact bool) [6]byte {
 	}
 	return [6]byte{byte(head >> 8), byte(head), byte(content >> 24), byte(content >> 16), byte(content >> 8), byte(content)}
 }
+
+// Coverage says what a record's digests are about. Values below Whole stand for some parts.
+type Coverage uint16
+
+// The values of Coverage that have names.
+const (
+	Nothing Coverage = 0
+	Whole   Coverage = ExactBit // record key and value
+)
+
+// CoverageOf takes the Sum and the Fine of a record. The Sum is 0 if the Fine is a Digest.
+func CoverageOf(sum uint16, fine [6]byte) Coverage {
+	if sum != 0 {
+		return Whole
+	}
+	return (Coverage(fine[0])<<8 | Coverage(fine[1])) &^ ExactBit
+}
+
+// IsOther reports whether two records have digests of different parts.
+func (c Coverage) IsOther(than Coverage) bool { return c != than && c != Nothing && than != Nothing }

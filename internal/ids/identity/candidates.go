@@ -12,15 +12,31 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Limits of Candidates.
+// MaxCandidates limits what Candidates returns.
+const MaxCandidates = 256
+
 const (
-	MaxCandidates  = 256
-	candidateDepth = 6        // names in a path
-	candidateItems = 2        // of an array
-	candidateBytes = 1 << 10  // of a value: an id is shorter
+	candidateName  = 1 << 10  // bytes
 	candidateValue = MaxField // of a record's value
-	maxVisited     = 4 * MaxCandidates
 )
+
+// Limits say how much of a record is listed.
+type Limits struct {
+	Candidates int
+	Depth      int // names in a path
+	Items      int // of an array
+	Bytes      int // of a field
+}
+
+// ForIDs are the limits of Candidates. An id is short, and near the top.
+var ForIDs = Limits{Candidates: MaxCandidates, Depth: 6, Items: 2, Bytes: 1 << 10}
+
+// Omission is a field of a value that the candidates don't cover.
+type Omission struct {
+	Part      string // "" for the whole value
+	IsEmpty   bool   // it is null or empty
+	IsPartial bool   // it has further fields or items than those that are listed
+}
 
 // Candidate is a part that gives a record an id.
 type Candidate struct {
@@ -34,7 +50,13 @@ type Candidate struct {
 // fields of its value that hold no others. Fields near the top come first. Avro needs the Reader to
 // have a Registry. An error is temporary, as in Read; the candidates then lack the value's fields.
 func (r *Reader) Candidates(ctx context.Context, rec *Record) ([]Candidate, error) {
-	l := lister{Reader: r}
+	all, _, err := r.List(ctx, rec, ForIDs)
+	return all, err
+}
+
+// List is Candidates with other limits. It also says which fields it has left out.
+func (r *Reader) List(ctx context.Context, rec *Record, limits Limits) ([]Candidate, []Omission, error) {
+	l := lister{Reader: r, limits: limits}
 	l.try(KindCloudEvents, "", func() Why { return r.cloudEvent(rec) })
 	l.try(KindRecordKey, "", func() Why {
 		r.out = append(r.out, rec.Key...)
@@ -49,27 +71,30 @@ func (r *Reader) Candidates(ctx context.Context, rec *Record) ([]Candidate, erro
 			})
 		}
 	}
-	if len(rec.Value) == 0 || len(rec.Value) > candidateValue {
-		return l.all, nil
+	if len(rec.Value) == 0 {
+		return l.all, nil, nil
+	}
+	if len(rec.Value) > candidateValue {
+		return l.all, []Omission{{IsPartial: true}}, nil
 	}
 	if r.json.scan(rec.Value, []path{nil}) == Found {
 		list(&l, KindJSON, jsonNode{text: r.json.found[0]}, l.jsonChildren, l.jsonLeaf)
-		return l.all, nil
+		return l.all, l.omitted, nil
 	}
 	if r.Registry != nil {
 		why, err := r.awaitScanAvro(ctx, rec, []path{nil})
 		if err != nil {
-			return l.all, err
+			return l.all, []Omission{{IsPartial: true}}, err
 		}
 		if why == Found {
 			list(&l, KindAvro, r.avro.found[0], l.avroChildren, r.avroWhole)
-			return l.all, nil
+			return l.all, l.omitted, nil
 		}
 	}
 	if message, ok := protobufMessage(rec); ok && isMessage(message) {
 		list(&l, KindProtobuf, []protobufField{{kind: protowire.BytesType, bytes: message}}, protobufChildren, l.protobufLeaf)
 	}
-	return l.all, nil
+	return l.all, l.omitted, nil
 }
 
 // canName reports whether a rule can name a header.
@@ -81,24 +106,27 @@ func canName(name string) bool {
 
 type lister struct {
 	*Reader
-	all []Candidate
+	limits  Limits
+	all     []Candidate
+	omitted []Omission
 }
 
-// try adds a candidate if read appends an id.
-func (l *lister) try(kind Kind, rest string, read func() Why) {
+// try adds a candidate if read appends an id. Otherwise it returns why there is none.
+func (l *lister) try(kind Kind, rest string, read func() Why) Why {
 	l.out = l.out[:0]
 	start := l.open()
-	if len(l.all) >= MaxCandidates {
-		return
+	if why := read(); why != Found {
+		return why
 	}
-	why := read()
-	if why == Found && len(l.out) <= candidateBytes {
-		l.close(start)
-		l.all = append(l.all, Candidate{kind.String() + rest, kind, bytes.Clone(l.out)})
+	if len(l.out) > l.limits.Bytes {
+		return TooLarge
 	}
+	l.close(start)
+	l.all = append(l.all, Candidate{kind.String() + rest, kind, bytes.Clone(l.out)})
+	return Found
 }
 
-// child is a field of a value of type V.
+// child is a field of a value of type V. One without a name stands for the further items of an array.
 type child[V any] struct {
 	name  string
 	value V
@@ -111,23 +139,42 @@ func list[V any](l *lister, kind Kind, root V, children func(V) (all []child[V],
 		value V
 	}
 	queue := []node{{value: root}}
-	for i := 0; i < len(queue) && len(l.all) < MaxCandidates; i++ {
+	for i := 0; i < len(queue); i++ {
 		n := queue[i]
-		all, isLeaf := children(n.value)
-		if isLeaf && i > 0 {
-			l.try(kind, ":"+n.path.String(), func() Why { return read(n.value) })
+		if len(l.all) >= l.limits.Candidates {
+			l.omit(kind, n.path, Omission{IsPartial: true})
+			continue
 		}
+		all, isLeaf := children(n.value)
+		why := Empty
+		if isLeaf && i > 0 {
+			why = l.try(kind, ":"+n.path.String(), func() Why { return read(n.value) })
+		}
+		if why != Found && len(all) == 0 && i > 0 {
+			l.omit(kind, n.path, Omission{IsEmpty: why == Empty})
+		}
+		queued := len(queue)
 		count := make(map[string]int, len(all))
 		for _, c := range all {
 			count[c.name]++
 		}
 		for _, c := range all {
-			canBeNamed := count[c.name] == 1 && c.name != "" && len(c.name) <= candidateBytes && utf8.ValidString(c.name)
-			if canBeNamed && len(n.path) < candidateDepth && len(queue) < maxVisited {
+			canBeNamed := count[c.name] == 1 && c.name != "" && len(c.name) <= candidateName && utf8.ValidString(c.name)
+			if canBeNamed && len(n.path) < l.limits.Depth && len(queue) < 4*l.limits.Candidates {
 				queue = append(queue, node{append(slices.Clip(n.path), step{name: c.name}), c.value})
 			}
 		}
+		if len(queue)-queued < len(all) {
+			l.omit(kind, n.path, Omission{IsPartial: true})
+		}
 	}
+}
+
+func (l *lister) omit(kind Kind, at path, o Omission) {
+	if len(at) > 0 {
+		o.Part = kind.String() + ":" + at.String()
+	}
+	l.omitted = append(l.omitted, o)
 }
 
 // jsonNode is a valid value, with the number of levels and strings that enclose it.
@@ -148,7 +195,10 @@ func (l *lister) jsonChildren(n jsonNode) (all []child[jsonNode], isLeaf bool) {
 		return nil, true
 	}
 	s := jsonScanner{b: b}
-	for i := skipSpace(b, 1); i < len(b)-1 && (b[0] == '{' || len(all) < candidateItems); {
+	for i := skipSpace(b, 1); i < len(b)-1; {
+		if b[0] == '[' && len(all) == l.limits.Items {
+			return append(all, child[jsonNode]{}), false
+		}
 		name := strconv.Itoa(len(all))
 		if b[0] == '{' {
 			end := skipString(b, i)
@@ -199,7 +249,10 @@ func (l *lister) avroChildren(v avroValue) (all []child[avroValue], isLeaf bool)
 	add := func(name string, of *avroType) {
 		before := w.b
 		w.walk(of, 0, 0)
-		if w.why == Found && (t.kind != avroArray || len(all) < candidateItems) {
+		if t.kind == avroArray && len(all) == l.limits.Items {
+			name = ""
+		}
+		if w.why == Found && (t.kind != avroArray || len(all) <= l.limits.Items) {
 			all = append(all, child[avroValue]{name, avroValue{of, before[:len(before)-len(w.b)]}})
 		}
 	}

@@ -82,6 +82,11 @@ func (w Why) String() string { return reasons[w].text }
 // Remedy returns what to do if the cause is a format or a registry. Otherwise it returns "".
 func (w Why) Remedy() string { return reasons[w].remedy }
 
+// IsOfRegistry reports whether another registry, or another login there, may give the record an id.
+func (w Why) IsOfRegistry() bool {
+	return w == UnknownSchema || w == HiddenSchema || w == UnusableSchema || w == ApicurioID || w == RefusedID
+}
+
 // Lack says why a record has no id. It is zero if the record has one.
 type Lack struct {
 	Part string // the first one that can't be read

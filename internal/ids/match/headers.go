@@ -84,7 +84,7 @@ func fits(pattern, name string) bool {
 
 var counterWords = []string{
 	"retry", "retries", "retried", "attempt", "redeliver", "deliverycount", "receivecount", "failurecount", "errorcount",
-	"requeue", "redrive", "replay", "resend", "reprocess", "deadletter", "dlq", "xdeath",
+	"handledcount", "requeue", "redrive", "replay", "resend", "reprocess", "deadletter", "dlq", "xdeath",
 }
 
 // LooksLikeCounter reports whether a header's name suggests that it counts deliveries. That is a

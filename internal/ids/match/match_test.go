@@ -83,7 +83,8 @@ func TestLooksLikeCounter(t *testing.T) {
 	t.Parallel()
 	for header, want := range map[string]bool{
 		"x-retry-count": true, "RETRIES": true, "kafka_deliveryAttempt": true, "X-Delivery-Count": true, "x-death": true,
-		"traceparent": false, "countries": false, "delivery-address": false, "": false,
+		"HandledCount": true,
+		"traceparent":  false, "countries": false, "delivery-address": false, "": false,
 	} {
 		if LooksLikeCounter(header) != want {
 			t.Errorf("%q: want %v", header, want)

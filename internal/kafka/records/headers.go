@@ -126,7 +126,23 @@ func (id *Identity) isIDHeader(h *header) bool {
 	return id.By == ByHeader && string(h.name) == id.Header
 }
 
-// Counter is a header that looks like a retry counter, but is not part of its record's id.
+// IsInID reports whether a header is part of a record's id.
+func IsInID(id *Identity, name string) bool {
+	return id.Deliveries.Has(name) || id.isIDHeader(&header{name: []byte(name)})
+}
+
+// CountsRetries reports whether a header seems to say that its message is sent again on purpose.
+func CountsRetries(name string, value []byte) bool {
+	return match.LooksLikeCounter(name) && !isZero(value)
+}
+
+// isZero reports whether a header's value is 0, as text or as a binary number, or false. Some frameworks give each first attempt
+// a counter.
+func isZero(value []byte) bool {
+	return len(value) > 0 && len(bytes.Trim(value, "\x00")) == 0 || string(bytes.Trim(value, `" `)) == "0" || bytes.EqualFold(value, []byte("false"))
+}
+
+// Counter is a header that looks like a retry counter, is not 0, and is not part of its record's id.
 type Counter struct {
 	Record int // index in the batch
 	Header string
@@ -150,8 +166,10 @@ func (b *Batch) Counters(id *Identity) (all []Counter) {
 				if text != name {
 					name = string(h.name)
 				}
-				all = append(all, Counter{i, name})
-				found = true
+				found = !isZero(h.value)
+				if found {
+					all = append(all, Counter{i, name})
+				}
 			default:
 				*known = text
 			}

@@ -32,7 +32,8 @@ type Messages struct {
 	Sightings       Sightings
 	Abandoned       Abandoned
 	Failures        Failures
-	ConflictSamples ConflictSamples
+	ConflictSamples Samples
+	RepeatSamples   Samples // the other skipped records
 }
 
 // Stopped returns how many duplicates Kafka alone would have stored.

@@ -52,7 +52,31 @@ var (
 		Remedy: "if each attempt is to be stored, add the header to IDEMPOTENCY_DELIVERY_HEADERS, or exclude the topic from the rule",
 		Level:  MayBeLost,
 		Ends:   RuleChanged | QuietDay,
-		Help:   "The message was skipped. If each attempt should be stored, add the header to `IDEMPOTENCY_DELIVERY_HEADERS`",
+		Help:   "The message was skipped. If each attempt should be stored, add the header to `IDEMPOTENCY_DELIVERY_HEADERS`. The field `remedy` names the message's other headers: also add one that tells two attempts with the same count apart, such as a consumer group",
+	})
+	RepeatsDiffer = aboutRepeats.declare(Kind{
+		Text: "some repeats differ from their originals in more than times, traces and random ids",
+		Remedy: "nothing, if they are true repeats. If they are sent again on purpose, make that part of the id, so that they are stored: " +
+			"add a header to IDEMPOTENCY_DELIVERY_HEADERS, or a field that every message has to the rule's identity. Or add it to compare=, so that they count as conflicts",
+		Level:  Info,
+		Ends:   RuleChanged | QuietDay,
+		Logged: AsInfo,
+		Help:   "The field `detail` names the parts. If one marks a message that is [sent again on purpose](rules.md#repeats-that-differ), make it part of the id or of `compare=`",
+	})
+	RepeatUncompared = aboutRepeats.declare(Kind{
+		Text:   "a message was skipped although conflict=reject could not compare it, since its id was stored under another compare=",
+		Remedy: "give all Oncegates the same rule. With a dead-letter topic, 'oncegate restore --topic TOPIC --conflicts --dry-run' shows whether it was a conflict. With IDEMPOTENCY_REBUILD=on, a shared store then corrects itself; otherwise this can happen for one window",
+		Level:  MayBeLost,
+		Ends:   QuietDay,
+		Help:   "The rule's [`compare=` has changed](rules.md#conflicts), or another Oncegate has another one. A dry run of `oncegate restore` shows whether the message was a conflict",
+	})
+	LogWentBack = aboutRepeats.declare(Kind{
+		Text:         "Kafka has lost stored messages of a topic while their ids are still known, so they are skipped when they are sent again",
+		Remedy:       "follow 'After a disaster' in the manual's runbook: send them again, and then put them back from the dead-letter topic, beginning with 'oncegate restore --topic TOPIC --by IDENTITY --since TIME --dry-run'",
+		Level:        MayBeLost,
+		Ends:         QuietDay,
+		NeedsEnforce: true,
+		Help:         "The log has gone back, as after an unclean election or a restored disk. Follow [these steps](../runbook.md#after-a-disaster)",
 	})
 	RepeatOfDeleted = aboutRepeats.declare(Kind{
 		Text:   "a client sent a message again that Kafka has deleted; its id is still known, so it is acknowledged and not stored",

@@ -108,6 +108,20 @@ func TestARetryCounterIsNamed(t *testing.T) {
 	}
 }
 
+func TestAdviceAboutACounter(t *testing.T) {
+	t.Parallel()
+	const noise = " traceparent=1 x-retry-at=2026-01-31T12:00:00Z x-request=3f2b8c1e-9d4a-4e7b-a1c5-6f0d2e8b7a94"
+	for _, observe := range []bool{false, true} {
+		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.Keys.Rules[0].Observe = observe })
+		for _, headers := range []string{"", " attempts=0", " attempts=\x00\x00", " redelivered=false", noise, noise + " attempts=0 HandledCount=1 x-group=mail"} {
+			r.Deliver(t, "a"+headers)
+		}
+		n := r.SaidOnce(t, "looks like a retry counter", "IDEMPOTENCY_DELIVERY_HEADERS")
+		_, others, _ := strings.Cut(n.Remedy, "other headers are: ")
+		Expect(t, "the counter, and the others", n.Detail+"; "+others, "HandledCount; attempts, x-group")
+	}
+}
+
 // A value, its tombstone, and the value again, on a compacted topic. With the same id, the last
 // one is a late retry, and must not undo the deletion. Equal content proves nothing there.
 func TestAValueBehindItsTombstone(t *testing.T) {

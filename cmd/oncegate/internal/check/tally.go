@@ -1,6 +1,7 @@
 package check
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"hash/maphash"
@@ -28,8 +29,9 @@ type tally struct {
 	lacks    map[string]int
 	names    fields.Common // of the records without an id
 
-	table fields.Table // the records that a rule applies to
-	rows  []row
+	table  fields.Table // the records that a rule applies to
+	rows   []row
+	census fields.Census
 }
 
 // row is a record that has an id, and is in no transaction.
@@ -40,6 +42,7 @@ type row struct {
 	spelling uint64 // the same, with numbers as they are written
 	whole    uint64 // a digest of record key, value and headers
 	time     int64  // milliseconds
+	outline  fields.Outline
 
 	conflicts bool // the first record that was read with its id has other content
 	restored  bool // it was put back from the dead-letter topic
@@ -85,6 +88,7 @@ func (t *tally) add(ctx context.Context, r *identity.Record, transactional bool)
 		whole:    restore.ContentOf(r),
 		time:     r.Timestamp,
 	}
+	id := bytes.Clone(got.ID) // the reader uses its buffer again
 	byValue, err := t.reader.ReadByValue(ctx, t.compare, r)
 	if err != nil {
 		return err
@@ -94,9 +98,12 @@ func (t *tally) add(ctx context.Context, r *identity.Record, transactional bool)
 		t.countConflict(&one)
 	}
 	if !transactional {
-		parts, _ := t.reader.Candidates(ctx, r) // after an error, the value is compared as a whole
+		// After an error, the value is compared as a whole.
+		parts, omitted, _ := t.reader.List(ctx, r, identity.ForIDs)
+		one.outline, _ = fields.OutlineOf(ctx, &t.reader, r)
+		t.census.Add(id, one.outline)
 		t.rows = append(t.rows, one)
-		t.table.Add(r, parts)
+		t.table.Add(r, parts, omitted...)
 	}
 	return nil
 }
@@ -192,7 +199,9 @@ func (t *tally) enforce() {
 			}
 		}
 	}
-	t.DifferIn, t.ignoredIn = found.Parts(fields.InMore), ignored.Parts(fields.InMore)
+	t.DifferIn = found.Parts(fields.InMore)
+	slices.Sort(t.ignoredIn)
+	t.ignoredIn = slices.Compact(t.ignoredIn)
 	switch {
 	case t.Different == 0 && t.compare != nil:
 		t.DifferIn = ignored.Parts(fields.InTimes)
@@ -201,7 +210,8 @@ func (t *tally) enforce() {
 	}
 	t.DifferIn = t.DifferIn[:min(len(t.DifferIn), maxNames)]
 	if t.compare == nil && t.Different == 0 && t.otherContent > 0 {
-		t.Compare = printable.Text(t.table.Steady(t.id.Parts(), found))
+		steady, _ := t.table.Steady(t.id.Parts(), found) // if the fields don't fit, the user has to choose
+		t.Compare = printable.Text(steady)
 	}
 }
 
@@ -219,11 +229,12 @@ func (t *tally) addCompared(first, repeat row, found, ignored fields.Differences
 		t.respelt++
 		return
 	}
-	switch t.table.Compare(a, b, ignored) {
-	case fields.InTimes:
+	if t.table.Compare(a, b, ignored) == fields.InTimes {
 		t.Retimed++
-	case fields.InMore:
+	}
+	if marks := t.census.Marks(first.outline, repeat.outline); len(marks) > 0 {
 		t.uncompared++
+		t.ignoredIn = append(t.ignoredIn, marks...)
 	}
 }
 

@@ -1,28 +1,15 @@
-// Package conflicts finds out how the messages that conflict under a rule differ from the stored ones. The proxy
-// keeps only a digest of a stored message, so it can't tell a repeat with a new time from another message. This
-// package reads a sample of the stored ones from Kafka. It keeps names of fields, but no content. No decision of
-// the proxy depends on it.
+// Package conflicts finds out how the messages that a rule skips differ from the stored ones. The proxy keeps only a digest
+// of a stored message's compared parts. So it can't tell a repeat with a new time from another message, and does not see
+// a flag that compare= lacks. This package reads the originals of a sample from Kafka. It keeps names of fields, but no content.
+// No write waits for it, and no decision of the proxy depends on it.
 package conflicts
 
 import (
 	"context"
-	"errors"
 	"maps"
-	"strings"
-	"sync"
-	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
-	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
-	"github.com/oncegate/oncegate/internal/kafka/records"
-	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/internal/report/counts"
-)
-
-const (
-	sampleTimeout = 10 * time.Second
-	maxParts      = 20 // that are remembered for a topic
 )
 
 // Finding counts the sampled conflicts of one topic.
@@ -48,109 +35,34 @@ func (f Finding) Parts() string {
 	return fields.Some(f.parts.Parts(fields.InTimes))
 }
 
-// Study compares conflicts with the stored messages.
-type Study struct {
-	Cluster  kafkalog.Cluster
-	Registry *identity.Registry // may be nil
-
-	mu    sync.Mutex
-	found map[counts.RuleTopic]Finding
-}
-
-// Of returns what is known of a topic's conflicts.
-func (s *Study) Of(topic counts.RuleTopic) Finding {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.found[topic]
-}
-
-// Run examines samples until ctx ends.
-func (s *Study) Run(ctx context.Context, samples <-chan counts.ConflictSample) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case sample := <-samples:
-			found := s.examine(ctx, &sample, s.Of(sample.RuleTopic))
-			s.mu.Lock()
-			if s.found == nil {
-				s.found = make(map[counts.RuleTopic]Finding)
-			}
-			s.found[sample.RuleTopic] = found
-			s.mu.Unlock()
-		}
-	}
-}
-
-// examine returns found, with a sample added.
-func (s *Study) examine(ctx context.Context, sample *counts.ConflictSample, found Finding) Finding {
-	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
-	defer cancel()
-	batch, err := records.Decode(sample.Batch)
-	if err != nil {
-		found.Unread += len(sample.Conflicts)
-		return found
-	}
-	defer batch.Release()
+// with returns the finding with the conflicts of a sample added.
+func (f Finding) with(ctx context.Context, e *examination) Finding {
 	var table fields.Table // has a stored message, and then its conflict
-	reader := identity.Reader{Registry: s.Registry, Topic: sample.Topic}
-	add := func(r *identity.Record) {
-		parts, _ := reader.Candidates(ctx, r) // after an error, the value is compared as a whole
-		table.Add(r, parts)
-	}
-	for _, c := range sample.Conflicts {
-		var conflict identity.Record
-		if !batch.Record(c.Record, &conflict) || s.readStored(ctx, sample.Topic, c, add) != nil {
-			found.Unread++
+	for _, p := range e.pairs {
+		if p.original == nil {
+			f.Unread++
 			continue
 		}
-		add(&conflict)
+		for _, r := range []*identity.Record{p.original, p.skipped} {
+			parts, omitted, _ := e.reader.List(ctx, r, identity.ForIDs) // after an error, the value is compared as a whole
+			table.Add(r, parts, omitted...)
+		}
 	}
 	parts := make(fields.Differences)
-	maps.Copy(parts, found.parts)
+	maps.Copy(parts, f.parts)
 	for i := 0; i+1 < len(table.Rows); i += 2 {
 		switch table.Compare(&table.Rows[i], &table.Rows[i+1], parts) {
 		case fields.InMore:
-			found.Different++
+			f.Different++
 		case fields.InTimes:
-			found.Retimed++
+			f.Retimed++
 		}
 	}
-	if len(found.parts) < maxParts {
-		found.parts = parts
+	if len(f.parts) < maxParts {
+		f.parts = parts
 	}
-	_, by, _ := strings.Cut(sample.Rule, " ")
-	if id, err := identity.Of(by); err == nil && len(table.Rows) > 0 {
-		found.Steady = table.Steady(id.Parts(), parts)
+	if len(table.Rows) > 0 {
+		f.Steady, _ = table.Steady(e.id.Parts(), parts) // if the fields don't fit, the user has to choose
 	}
-	return found
-}
-
-var errNotStored = errors.New("the log does not show the stored message")
-
-// readStored calls use with the stored message of a conflict, unless it returns an error.
-func (s *Study) readStored(ctx context.Context, topic string, c counts.Conflict, use func(*identity.Record)) error {
-	if c.Offset < 0 {
-		return errNotStored
-	}
-	isUsed := false
-	err := kafkalog.Uncached(s.Cluster, topic, c.Partition).Run(ctx, func(log *kafkalog.Reader) error {
-		_, err := log.ReadUpTo(ctx, c.Offset, c.Offset+1, 1, func(h *wire.BatchHeader, raw []byte) {
-			batch, isWhole, err := records.DecodeStored(raw)
-			if err != nil {
-				return
-			}
-			defer batch.Release()
-			var stored identity.Record
-			if i := c.Offset - h.BaseOffset; !isUsed && isWhole && 0 <= i && i < int64(batch.Len()) && batch.Record(int(i), &stored) {
-				use(&stored)
-				isUsed = true
-			}
-		})
-		return err
-	})
-	if isUsed {
-		return nil
-	}
-	return errors.Join(errNotStored, err)
+	return f
 }

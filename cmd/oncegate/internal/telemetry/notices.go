@@ -67,7 +67,7 @@ func (s *status) signs(v *scene) []sign {
 		one.last, one.ruleChanged = s.proxy.Stats().Messages.Sightings.Of(concern).Last()
 		all = append(all, one)
 	}
-	all = slices.Concat(all, s.Warnings.signs(v.now), s.outages(v))
+	all = slices.Concat(all, s.Warnings.signs(v.now), s.outages(v), differingRepeats(v, s.conflicts.Repeats()))
 	for i := range all {
 		one := &all[i]
 		one.logged, one.rule = one.what, v.ruleOf(one.Topic)

@@ -125,6 +125,7 @@ type Rule struct {
 	Lacks        string `json:"lacks"`         // what is missing, if most of its newest records have no id; otherwise ""
 	ManyConflict bool   `json:"many_conflict"` // many of its newest records conflict
 
+	Sampled     Sampled      `json:"sampled_repeats"`
 	DeadLetters *DeadLetters `json:"dead_letters"` // null if it has no dead-letter topic
 	Filling     *Filling     `json:"filling"`      // null unless earlier ids are being read from its topics
 }

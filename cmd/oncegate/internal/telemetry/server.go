@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/limit"
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -26,6 +27,7 @@ const maxSilence = 30 * time.Second
 type Server struct {
 	// These must be set before the first request, and before ShowStatus or Watch is called.
 	Warnings          *Warnings          // shown on the status page, beside the proxy's notices
+	Log               *zap.Logger        // a result of Warnings.Read; may be nil
 	Registry          *identity.Registry // to compare Avro messages; may be nil
 	ForwardsUnchecked bool               // IDEMPOTENCY_STORE_DOWN=forward
 	CommandPrefix     string             // the settings that a command on the page needs to reach Kafka, for a shell

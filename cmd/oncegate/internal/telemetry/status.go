@@ -2,7 +2,6 @@ package telemetry
 
 import (
 	"cmp"
-	"context"
 	"embed"
 	"encoding/json"
 	"net/http"
@@ -10,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
 	"github.com/oncegate/oncegate/internal/printable"
@@ -85,10 +86,9 @@ func (s *Server) Watch() (stop func()) {
 	p.history.add(takeSample(s.proxy.Stats())) // the goroutine may start after the first requests
 	var sampling sync.WaitGroup
 	sampling.Go(p.sample)
-	studying, stopStudying := context.WithCancel(context.Background())
 	p.conflicts.Cluster, p.conflicts.Registry = s.cluster, s.Registry
-	samples := s.proxy.Stats().Messages.ConflictSamples.Listen()
-	sampling.Go(func() { p.conflicts.Run(studying, samples) })
+	p.conflicts.Log = cmp.Or(s.Log, s.Warnings.Read(zap.NewNop()))
+	stopStudying := p.conflicts.Start(&s.proxy.Stats().Messages)
 	return func() {
 		stopStudying()
 		close(p.end)
@@ -105,6 +105,7 @@ func (s *status) sample() {
 		case <-ticker.C:
 			s.history.add(takeSample(s.proxy.Stats()))
 			s.watchAnswers()
+			s.conflicts.Sweep()
 			if failing, err := s.proxy.Unreachable(); err != nil && failing < time.Minute { // a client could not be connected
 				s.askKafka()
 			}
@@ -156,6 +157,7 @@ func (s *status) state(q producerQuery) *State {
 		LeftOut:     leftOutOf(counters.Repeats.Last()),
 	}
 	t.History, t.Totals.Latency = s.history.read(now)
+	addSampled(t.Rules, s.conflicts.Repeats())
 	t.Verdict = verdictOf(t.Notices)
 	weakening := concernsOf(signs, unlisted, func(s *sign) bool { return s.level == notice.MayBeLost || s.level == notice.NotProtected })
 	describe := func(p *proxy.ProducerState) Producer {

@@ -5,7 +5,6 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -37,42 +36,17 @@ func (rep *reporter) countSkipped(kb *keyed.Batch, written []bool) {
 	if n > 0 {
 		rep.noticeUnknownPolicy(kb)
 	}
-	if n > 0 && len(kb.RetryCounters) > 0 {
-		for _, c := range kb.RetryCounters {
-			if !written[c.Record] {
-				rep.noticeCounter(kb.Topic, c.Header)
-			}
-		}
+	if n > 0 && kb.Rule != withoutIDs {
+		rep.checkSkipped(kb, written)
 	}
 	conflicts := kb.Verdict.Changed
 	rep.cfg.Stats.KeysChanged.Add(uint64(conflicts))
 	if conflicts > 0 {
-		var all []counts.Conflict
-		for r := range kb.Verdict.Repeats() {
-			all = appendConflict(all, r)
-		}
-		rep.sampleConflicts(kb.Rule, kb.Topic, kb.Raw, all)
 		rep.client.NoticeOnce(notices.Notice{
 			Kind:   notice.ClientConflicts,
 			Remedy: conflictAdvice(kb.Rule),
 			Topic:  kb.Topic,
 		})
-	}
-}
-
-// appendConflict appends r if it is a conflict.
-func appendConflict(all []counts.Conflict, r keys.Repeat) []counts.Conflict {
-	if !r.Conflicts {
-		return all
-	}
-	return append(all, counts.Conflict{Record: r.Index, Partition: r.Original.Partition, Offset: r.Original.Offset})
-}
-
-// sampleConflicts offers the conflicts of a batch to the status page, which finds out how they differ.
-func (rep *reporter) sampleConflicts(rule *keyed.Rule, topic string, raw []byte, all []counts.Conflict) {
-	if len(all) > 0 {
-		of := counts.RuleTopic{Rule: rep.cfg.Stats.Rules.Of(rule.Name()).Name, Topic: topic}
-		rep.client.Counts().ConflictSamples.Offer(of, raw, all)
 	}
 }
 
@@ -140,32 +114,22 @@ func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule
 	rep.noticeLacking(part, rule, got.Lacking)
 	rep.noticeUnseenParts(&identity, &got)
 	t := tally{rule: rule, topic: topic}
-	counters := decoded.Counters(&identity)
-	var repeatCounters []string // the retry counters that repeats have
-	var conflicts []counts.Conflict
+	var repeats []keys.Repeat
 	rep.cfg.Keys.Observe(rule, topic, topicID, got.Records, part.Index, offset, func(r keys.Repeat) {
 		t.repeat(r)
-		conflicts = appendConflict(conflicts, r)
-		for ; len(counters) > 0 && counters[0].Record <= r.Index; counters = counters[1:] {
-			if counters[0].Record == r.Index {
-				repeatCounters = append(repeatCounters, counters[0].Header)
-			}
-		}
+		repeats = append(repeats, r)
 	})
-	for _, header := range repeatCounters {
-		rep.noticeCounter(topic, header)
-	}
 	isNew := rep.noteCountedAt(topic, part, offset)
 	if !isNew { // the broker has recognised a retry
 		return
 	}
-	rep.sampleConflicts(rule, topic, raw, conflicts)
 	t.NoID = uint64(len(got.Lacking))
 	t.Stored = uint64(got.Declared) - t.Repeated
 	rep.add(&t)
 	rep.cfg.Stats.KeysRepeated.Add(t.Repeated)
 	if t.Repeated > 0 {
 		rep.noticeRule(topic, notice.RepeatsObserved)
+		rep.checkObserved(&keyed.Origin{Topic: topic, TopicID: topicID, Rule: rule}, raw, decoded, &identity, repeats)
 	}
 }
 

@@ -144,9 +144,3 @@ func (rep *reporter) noticeConflicts(topic string, rule *keyed.Rule, name string
 	n.Topic, n.Detail, n.Remedy = topic, name, conflictAdvice(rule)
 	rep.client.Notice(n)
 }
-
-// noticeCounter gives a notice about a header that looks like a retry counter, on a record whose id is stored
-// already.
-func (rep *reporter) noticeCounter(topic, header string) {
-	rep.client.Notice(notices.Notice{Kind: notice.RetryCounter, Topic: topic, Detail: header})
-}

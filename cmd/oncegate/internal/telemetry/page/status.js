@@ -157,6 +157,15 @@ function fillProgress(label, progress) {
   bar.value = progress.read;
 }
 
+// sampledOf returns sentences about the sample of a rule's repeats.
+function sampledOf({compared, differing, differ_in: parts, unread}) {
+  return [
+    compared > 0 && `${plural(compared, 'repeat was compared with its original', 'repeats were compared with their originals')}:`,
+    compared > 0 && (differing > 0 ? `${plural(differing, 'differs', 'differ')} in ${parts.join(', ')}.` : 'no difference beyond times, traces and random ids.'),
+    unread > 0 && `${plural(unread, 'original', 'originals')} could not be read.`,
+  ];
+}
+
 // fillRule takes inDoubt, which is true if a notice doubts that the rule's conflicts are repeats.
 function fillRule(item, [r, inDoubt]) {
   const [title, figures, among, keys, doubt, letters, filling] = item.children;
@@ -175,6 +184,7 @@ function fillRule(item, [r, inDoubt]) {
   ].filter(Boolean), fillFigure);
   put(among, [
     r.conflicts > 0 && `${plural(r.conflicts, 'conflict', 'conflicts')} among them: a known id, but ${r.compare ? 'a difference in the compared parts' : 'other content'}.`,
+    ...sampledOf(r.sampled_repeats),
     dead?.written > 0 && `${plural(dead.written, 'skipped message is', 'skipped messages are')} kept in ${dead.topic}.`,
   ].filter(Boolean).join(' '));
   among.className = inDoubt && r.conflicts > 0 ? 'among odd' : 'among';

@@ -1,0 +1,132 @@
+package fields
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+	"unique"
+
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/printable"
+)
+
+// This file finds what may mark a repeat as a message of its own. The status page, check kafka and find all use it, and find
+// may have only one pair of records. So unlike a Table, it judges each value by itself.
+
+// Outline is a record with digests instead of its content.
+type Outline struct {
+	pieces []piece
+	value  uint64
+	// hasRest says that its pieces don't cover its value.
+	hasRest bool
+}
+
+type piece struct {
+	part   unique.Handle[string]
+	digest uint64
+	size   int32
+	noise  noise
+}
+
+// outlineLimits reach much further than those for ids: an amount may be in an order's tenth item.
+var outlineLimits = identity.Limits{Candidates: 2000, Depth: 16, Items: 2000, Bytes: identity.MaxField}
+
+// OutlineOf returns a record's outline. An error is that of the Schema Registry; the value then counts as one piece.
+func OutlineOf(ctx context.Context, reader *identity.Reader, r *identity.Record) (Outline, error) {
+	o := Outline{value: digest(r.Value), hasRest: true}
+	add := func(part string, value []byte, n noise) {
+		o.pieces = append(o.pieces, piece{unique.Make(part), digest(value), int32(len(value)), n})
+	}
+	for _, h := range r.Headers { // not from the candidates, since an empty header can be a mark
+		add("header:"+printable.Text(string(h.Name)), h.Value, noiseOfHeader(h, r.Timestamp))
+	}
+	parts, omitted, err := reader.List(ctx, r, outlineLimits)
+	var alone Table
+	listed := list(parts)
+	for i := range parts {
+		p := &parts[i]
+		if p.Kind == identity.KindHeader || p.Kind == identity.KindCloudEvents || listed[p.Part] == parent {
+			continue
+		}
+		c := alone.columnFor(p)
+		c.observe(p, false, r)
+		typ, text := scalarOf(p)
+		value := text
+		switch {
+		case text == nil:
+			value = p.Value
+		case typ == typeNumber && !bytes.ContainsAny(text, "eE"): // 12.50 is 12.5
+			value = bytes.TrimSuffix(bytes.TrimRight(text, "0"), []byte("."))
+		}
+		add(p.Part, value, alone.noiseOf(c, text))
+		o.hasRest = !isField(p.Part)
+	}
+	o.hasRest = o.hasRest || slices.ContainsFunc(omitted, func(o identity.Omission) bool { return !o.IsEmpty })
+	return o, err
+}
+
+// byPart returns the pieces. Headers with one name become one piece.
+func (o Outline) byPart() map[string]piece {
+	all := make(map[string]piece, len(o.pieces))
+	for _, p := range o.pieces {
+		p.digest += all[p.part.Value()].digest
+		all[p.part.Value()] = p
+	}
+	return all
+}
+
+// Marks returns the parts in which a repeat differs from its original, beyond times, traces and random ids. They are sorted,
+// and have no content. Marks never returns nil.
+func (c *Census) Marks(original, repeat Outline) []string {
+	marks, isValueExplained := []string{}, false
+	note := func(part string, isMark bool) {
+		isValueExplained = isValueExplained || isField(part)
+		if isMark {
+			marks = append(marks, nameOf(part, c.isCommon))
+		}
+	}
+	before, after := original.byPart(), repeat.byPart()
+	for part, was := range before {
+		is, isInBoth := after[part]
+		switch {
+		case !isInBoth:
+			note(part, was.marksAlone())
+		case was.digest != is.digest:
+			note(part, !was.isRenewedAs(is))
+		}
+		delete(after, part)
+	}
+	for part, is := range after {
+		note(part, is.marksAlone())
+	}
+	if original.value != repeat.value && !isValueExplained && (original.hasRest || repeat.hasRest) {
+		marks = append(marks, Content)
+	}
+	slices.Sort(marks)
+	return slices.Compact(marks)
+}
+
+// isRenewedAs reports whether two values differ as those of any two attempts may.
+func (p piece) isRenewedAs(other piece) bool {
+	if p.noise == other.noise {
+		return p.noise != noNoise
+	}
+	return (p.noise == aRandomID || other.noise == aRandomID) && p.size == other.size // some don't look random, by chance
+}
+
+// marksAlone reports whether a piece counts if only one of two records has it. A time such as refunded_at does. But a
+// proxy may add a header to only one attempt, and Protobuf leaves out nanoseconds that are 0.
+func (p piece) marksAlone() bool {
+	switch part := p.part.Value(); {
+	case p.noise == noNoise:
+		return true
+	case p.noise == aTrace:
+		return false
+	case isHeader(part):
+		return match.LooksLikeCounter(part)
+	default:
+		return !strings.HasPrefix(part, "protobuf:") || !strings.HasSuffix(part, ".2") || p.noise != aTime
+	}
+}
