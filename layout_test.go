@@ -55,7 +55,8 @@ var allowed = map[string]string{
 	"internal/config/properties":          "",
 	"internal/config/secrets":             "",
 	"internal/ids/compared":               "",
-	"internal/ids/filling":                "identity kafkalog records refill",
+	"internal/ids/filling":                "identity kafkalog pace records refill",
+	"internal/ids/filling/pace":           "",
 	"internal/ids/filling/refill":         "keys replay",
 	"internal/ids/identity":               "origin",
 	"internal/ids/match":                  "",
@@ -95,7 +96,7 @@ var allowed = map[string]string{
 	"proxy/internal/conn/login":           "credentials frame notices upstream",
 	"proxy/internal/conn/relay":           "budget dedup endpoint frame intake listen login pacing peer produce step stopwatch backoff upstream topics",
 	"proxy/internal/conn/relay/pacing":    "",
-	"proxy/internal/ids/keyed":            "filling firstwrite kafkalog refill identity journal keys keystore match receipts records replay stats topics upstream",
+	"proxy/internal/ids/keyed":            "filling firstwrite pace kafkalog refill identity journal keys keystore match receipts records replay stats topics upstream",
 	"proxy/internal/ids/keyed/firstwrite": "keys",
 	"proxy/internal/ids/keying":           "ask backoff compared counts deadletter dedup fields frame identity keyed keys kafkalog lockstep notices receipts passthrough records refill replay resolve resolver roster stamp stats step topics turn upstream windows writer core",
 	"proxy/internal/ids/passthrough":      "ask backoff keyed keys kafkalog notices records resolver step upstream",
@@ -136,7 +137,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/filling/refill", "internal/kafka/resolver", "proxy/internal/writer/core"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

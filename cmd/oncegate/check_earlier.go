@@ -34,7 +34,9 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 	up.ClientID, up.Idempotence = wire.Checker, upstream.ByBrokers
 	var client kafkalog.LeaderClient
 	defer client.Close()
-	kafka := &filling.Kafka{Client: &client, Cluster: upstream.NewCluster(up, upstream.NewDialer(up)), Brokers: func() []string { return up.Brokers }}
+	cluster := upstream.NewCluster(up, upstream.NewDialer(up))
+	context.AfterFunc(ctx, func() { cluster.Run(ctx) }) // by then, Run only closes the connections
+	kafka := &filling.Kafka{Client: &client, Cluster: cluster}
 	var unread, unreadable []string
 	for n, rule := range keyRules(cfg.IdempotencyKeys) {
 		for _, seen := range report.Rules[n].Samples {

@@ -3,7 +3,8 @@
 //
 // Each topic has a goroutine of its own (topic.go), so that none can stop another. It works in rounds (round.go): it asks where
 // the logs end, and reads from each partition's bookmark to there (reader.go). Ids in memory need one round. A shared store
-// gets one every few seconds, from any one of its Oncegates.
+// gets one every few seconds, from any one of its Oncegates, and fewer while the topic is idle. Topics queue for the brokers
+// (connections.go), and one with a waiting write goes first. The core pace decides that.
 package filling
 
 import (
@@ -51,6 +52,9 @@ type Index interface {
 	Lead(ctx context.Context, since int64, isInHurry bool) (otherSince int64, err error)
 	// Rest says that the reader has finished, and that no other need begin for a while.
 	Rest(ctx context.Context, d time.Duration)
+	// TakeLook reports whether this process is the one that looks at the idle topic. No other is then, for the time d.
+	// It does not affect Lead.
+	TakeLook(ctx context.Context, d time.Duration) (bool, error)
 }
 
 // Config connects a Filler with the rules and the store.
@@ -70,7 +74,7 @@ type Filler struct {
 	kafka   *Kafka
 	log     *zap.Logger
 	wake    chan struct{}
-	readers chan struct{} // a semaphore; see MaxReaders
+	readers queue // see MaxReaders
 
 	mu     sync.Mutex
 	topics map[[16]byte]*topic
@@ -78,12 +82,12 @@ type Filler struct {
 	isOff  bool
 }
 
-// MaxReaders is how many partitions are read at once. Each takes the memory of one Fetch.
+// MaxReaders is how many partitions are read at once, and one more while a write waits. Each takes the memory of one Fetch.
 const MaxReaders = 4
 
 // New returns a filler. It holds writes from now on, so Run or Stop must follow.
 func New(cfg Config) *Filler {
-	return &Filler{cfg: cfg, wake: make(chan struct{}, 1), readers: make(chan struct{}, MaxReaders), topics: make(map[[16]byte]*topic)}
+	return &Filler{cfg: cfg, wake: make(chan struct{}, 1), topics: make(map[[16]byte]*topic)}
 }
 
 func (f *Filler) isShared() bool { return f.cfg.Epoch != nil }
@@ -106,7 +110,7 @@ func (f *Filler) Run(ctx context.Context, kafka *Kafka, log *zap.Logger) {
 	defer f.Stop()
 	var listAt time.Time
 	var tried Rules
-	for hasFailed := false; ctx.Err() == nil; pause(ctx, f.wake, time.Until(listAt)) {
+	for hasFailed := false; ctx.Err() == nil; pause(ctx, f.wake, min(time.Until(listAt), restPause)) {
 		if rules := f.cfg.Rules(); rules != tried || !time.Now().Before(listAt) {
 			err := f.list(ctx, rules)
 			if err != nil && !hasFailed && ctx.Err() == nil {
@@ -120,6 +124,7 @@ func (f *Filler) Run(ctx context.Context, kafka *Kafka, log *zap.Logger) {
 			}
 		}
 		f.startTopics(ctx, &running)
+		// States also wakes the idle topics if the epoch has changed.
 		if all, listed := f.States(); listed != nil && f.cfg.OnRead != nil {
 			f.cfg.OnRead(listed, all)
 		}
@@ -145,7 +150,7 @@ func (f *Filler) RulesChanged() {
 
 // list finds the topics of some rules.
 func (f *Filler) list(ctx context.Context, rules Rules) error {
-	all, err := f.kafka.topics(ctx)
+	all, err := f.kafka.once().topics(ctx)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, t := range f.sorted() {
@@ -179,7 +184,7 @@ func (f *Filler) meet(name string, id [16]byte) *topic {
 	if wanted == nil || id == [16]byte{} {
 		return nil
 	}
-	t = &topic{Topic: wanted, filler: f, rules: rules, growths: growths, wake: make(chan struct{}, 1)}
+	t = &topic{Topic: wanted, filler: f, rules: rules, growths: growths, wake: make(chan struct{}, 1), awaited: make(chan struct{})}
 	f.topics[id] = t
 	signal(f.wake)
 	return t

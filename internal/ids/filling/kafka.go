@@ -3,14 +3,12 @@ package filling
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,15 +16,6 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
-
-// Kafka asks the brokers about topics, over Oncegate's own connections.
-type Kafka struct {
-	Client  *kafkalog.LeaderClient
-	Cluster kafkalog.Cluster
-	Brokers func() []string // their addresses
-
-	asked atomic.Uint32 // the broker that is asked for metadata; it changes after an error
-}
 
 // partition is a partition as a round has found it.
 type partition struct {
@@ -46,26 +35,6 @@ func firstError(all []partition) error {
 	return nil
 }
 
-func (k *Kafka) at(ctx context.Context, topic, addr string, f func(*kafkalog.Reader) error) error {
-	return kafkalog.RunAt(ctx, k.Client, k.Cluster, topic, addr, f)
-}
-
-// atAny calls f with a connection to some broker. If that one can't be reached, it tries the others.
-func (k *Kafka) atAny(ctx context.Context, topic string, f func(*kafkalog.Reader) error) error {
-	all, first := k.Brokers(), k.asked.Load()
-	err := sarama.ErrOutOfBrokers
-	for n := range uint32(len(all)) {
-		if err = k.at(ctx, topic, all[(first+n)%uint32(len(all))], f); err == nil {
-			break
-		}
-		k.asked.Store(first + n + 1)
-		if _, isAnswer := errors.AsType[sarama.KError](err); isAnswer || err == errGone {
-			break
-		}
-	}
-	return err
-}
-
 // metadata asks about some topics, or about all. It creates none.
 func metadata(ctx context.Context, log *kafkalog.Reader, topics ...kmsg.MetadataRequestTopic) (*kmsg.MetadataResponse, error) {
 	const withTopicIDs = 10
@@ -77,7 +46,7 @@ func metadata(ctx context.Context, log *kafkalog.Reader, topics ...kmsg.Metadata
 }
 
 // topics returns the ids of those of some topics that exist. Without names, it returns all.
-func (k *Kafka) topics(ctx context.Context, names ...string) (map[string][16]byte, error) {
+func (k asker) topics(ctx context.Context, names ...string) (map[string][16]byte, error) {
 	var asked []kmsg.MetadataRequestTopic
 	for _, name := range names {
 		asked = append(asked, kmsg.MetadataRequestTopic{Topic: &name})
@@ -97,7 +66,26 @@ func (k *Kafka) topics(ctx context.Context, names ...string) (map[string][16]byt
 	})
 }
 
-func (k *Kafka) compacts(ctx context.Context, topic string) (isCompacted, isKnown bool, err error) {
+// Gone returns those of some topics that a broker does not know by these ids. One that has just started may be wrong, so the
+// next call then asks another.
+func (k *Kafka) Gone(ctx context.Context, ids map[string][16]byte) (gone []string) {
+	if len(ids) == 0 {
+		return nil
+	}
+	all, err := k.once().topics(ctx, slices.Sorted(maps.Keys(ids))...)
+	if err != nil {
+		return nil
+	}
+	for name, id := range ids {
+		if all[name] != id {
+			gone = append(gone, name)
+			k.wasNoUse.Store(true)
+		}
+	}
+	return gone
+}
+
+func (k asker) compacts(ctx context.Context, topic string) (isCompacted, isKnown bool, err error) {
 	err = k.atAny(ctx, topic, func(log *kafkalog.Reader) (err error) {
 		isCompacted, isKnown, err = log.Compacts(ctx)
 		return err
@@ -106,7 +94,7 @@ func (k *Kafka) compacts(ctx context.Context, topic string) (isCompacted, isKnow
 }
 
 // retention returns a topic's retention.ms. It is negative if that is endless, or if the broker does not say.
-func (k *Kafka) retention(ctx context.Context, topic string) (int64, error) {
+func (k asker) retention(ctx context.Context, topic string) (int64, error) {
 	var value string
 	err := k.atAny(ctx, topic, func(log *kafkalog.Reader) (err error) {
 		value, _, err = log.Setting(ctx, "retention.ms")
@@ -119,7 +107,7 @@ func (k *Kafka) retention(ctx context.Context, topic string) (int64, error) {
 }
 
 // partitions returns a topic's partitions with their leaders, by their index.
-func (k *Kafka) partitions(ctx context.Context, t *Topic) (all []partition, err error) {
+func (k asker) partitions(ctx context.Context, t *Topic) (all []partition, err error) {
 	err = k.atAny(ctx, t.Name, func(log *kafkalog.Reader) (err error) {
 		all, err = describe(ctx, log, t)
 		return err
@@ -160,7 +148,7 @@ func describe(ctx context.Context, log *kafkalog.Reader, t *Topic) ([]partition,
 }
 
 // findOffsets sets the end of each partition, or its error. Where needsStart says so, it also sets the offset of a time.
-func (k *Kafka) findOffsets(ctx context.Context, t *Topic, all []partition, since int64, needsStart func(*partition) bool) {
+func (k asker) findOffsets(ctx context.Context, t *Topic, all []partition, since int64, needsStart func(*partition) bool) {
 	byLeader := make(map[string][]*partition)
 	for i := range all {
 		if p := &all[i]; p.err == nil {

@@ -24,18 +24,51 @@ const chunkSize = 1000
 func (r *round) read(ctx context.Context, p *partition, bookmark int64) error {
 	c := &refill.Chunk{Partition: p.index, From: bookmark, To: bookmark}
 	for c.From < p.end {
-		select {
-		case r.filler.readers <- struct{}{}:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-		err := r.filler.kafka.at(ctx, r.Name, p.leader, func(log *kafkalog.Reader) error { return r.readOnce(ctx, log, p, c) })
-		<-r.filler.readers
-		if err != nil {
+		if err := r.readInTurn(ctx, p, c); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// readInTurn queues for one Fetch. Meanwhile it leaves the topic to other Oncegates, since a write may wait for it there.
+func (r *round) readInTurn(ctx context.Context, p *partition, c *refill.Chunk) error {
+	hasLeft := false
+	turn := r.ticket()
+	turn.since = 0 // in the order of arrival, or a large topic would keep all places
+	turn.onWait = func() {
+		r.update(func() { hasLeft = r.filler.isShared() && !r.clock.IsRunning() })
+		if hasLeft {
+			r.index.Rest(ctx, restPause-quickPause)
+		}
+	}
+	leave, err := r.filler.readers.enter(ctx, MaxReaders, turn)
+	if err != nil {
+		return err
+	}
+	defer leave()
+	if hasLeft {
+		if err := r.resume(ctx, c); err != nil {
+			return err
+		}
+	}
+	return r.kafka().at(ctx, r.Name, p.leader, func(log *kafkalog.Reader) error {
+		r.update(func() { r.clock.Start(now()) })
+		defer r.update(func() { r.clock.Stop(now()) })
+		return r.readOnce(ctx, log, p, c)
+	})
+}
+
+// resume makes this process the topic's reader again, unless another has gone on with the chunk's partition.
+func (r *round) resume(ctx context.Context, c *refill.Chunk) error {
+	bookmarks, err := r.index.Bookmarks(ctx, int(c.Partition)+1)
+	if err != nil {
+		return err
+	}
+	if bookmarks[c.Partition] != c.From {
+		return ErrMoved
+	}
+	return r.lead(ctx, true)
 }
 
 // readOnce gives the store what one Fetch brings. A broker sends only records below the high watermark.

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oncegate/oncegate/internal/ids/filling/pace"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 )
@@ -16,9 +17,11 @@ import (
 // round brings a topic's bookmarks to where its logs end now.
 type round struct {
 	*topic
-	epoch     uint64
-	began     time.Time
-	closesGap bool // otherwise no id is known to be missing, and the round only follows the topic
+	epoch        uint64
+	began        time.Time
+	clockAtStart int64
+	isIdle       bool
+	closesGap    bool // otherwise no id is known to be missing, and the round only follows the topic
 
 	partitions []partition
 }
@@ -30,6 +33,8 @@ func (t *topic) newRound() (r *round, isUp bool) {
 	t.update(func() {
 		t.holds()
 		r.closesGap = !t.gap.IsClosed()
+		r.isIdle = t.activity.IsIdle(now())
+		r.clockAtStart = t.clock.Read(now())
 		select {
 		case <-t.wake: // this round is the answer
 		default:
@@ -41,25 +46,54 @@ func (t *topic) newRound() (r *round, isUp bool) {
 	return r, isUp
 }
 
+// ticket puts older rounds first, so that few are half done.
+func (r *round) ticket() ticket {
+	t := ticket{since: r.began.UnixNano()}
+	r.update(func() { t.awaited = r.awaited })
+	return t
+}
+
+func (r *round) kafka() asker { return asker{r.filler.kafka, r.ticket} }
+
 var errOtherReader = errors.New("another Oncegate reads the topic")
 
 // lead returns errOtherReader unless this process is the topic's reader. That is a matter of cost: two readers do no harm.
 func (r *round) lead(ctx context.Context, isInHurry bool) error {
-	since, err := r.index.Lead(ctx, r.began.UnixMilli(), isInHurry)
+	var stoodStill int64 // how far the topic's clock is behind the real one
+	r.update(func() { stoodStill = now() - r.clock.Read(now()) })
+	since, err := r.index.Lead(ctx, r.clockAtStart+stoodStill, isInHurry)
 	if err != nil || since == 0 {
 		return err
 	}
-	r.update(func() { r.gap.Join(r.epoch, since) })
+	r.update(func() { r.gap.Join(r.epoch, since-stoodStill) })
 	return errOtherReader
+}
+
+// isOwnTurn reports whether this process follows the topic now. One of all is enough.
+func (r *round) isOwnTurn(ctx context.Context) (bool, error) {
+	if r.isIdle {
+		return r.index.TakeLook(ctx, idlePause-quickPause)
+	}
+	err := r.lead(ctx, false)
+	if err == errOtherReader {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// sightingPause returns how often this process looks at the topic, whoever follows it.
+func (r *round) sightingPause() int64 {
+	if r.isIdle {
+		return pace.IdleSightingPause(r.Window)
+	}
+	return r.SightingPause(r.sightedAt - r.gapClosedAt)
 }
 
 // run returns nil if all bookmarks have reached their ends, whoever has moved them. A partition that fails stops no other.
 func (r *round) run(ctx context.Context) error {
-	needsLacks := r.closesGap || now()-r.sightedAt >= r.SightingPause(r.sightedAt-r.gapClosedAt)
-	if !needsLacks && r.failures == 0 {
-		if err := r.lead(ctx, false); err == errOtherReader {
-			return nil
-		} else if err != nil {
+	needsLacks := r.closesGap || now()-r.sightedAt >= r.sightingPause()
+	if !needsLacks && r.failures == 0 && !r.wasBusy {
+		if isOwn, err := r.isOwnTurn(ctx); !isOwn {
 			return err
 		}
 	}
@@ -96,11 +130,11 @@ func (r *round) run(ctx context.Context) error {
 
 // survey finds the topic's partitions with their ends, and gives each a bookmark.
 func (r *round) survey(ctx context.Context) (err error) {
-	kafka := r.filler.kafka
+	kafka := r.kafka()
 	if r.partitions, err = kafka.partitions(ctx, r.Topic); err != nil {
 		return err
 	}
-	if err := r.checkPolicy(ctx); err != nil {
+	if err := r.checkPolicy(ctx, kafka); err != nil {
 		return err
 	}
 	bookmarks, err := r.index.Bookmarks(ctx, len(r.partitions))
@@ -116,11 +150,14 @@ func (r *round) survey(ctx context.Context) (err error) {
 		l.Marked.Min = 1 + markedPerTopic/len(r.partitions)
 		r.learners = append(r.learners, l)
 	}
+	var ends int64
 	for _, p := range r.partitions {
+		ends += p.end
 		if p.err == nil {
 			r.withGrowth(int(p.index), func(g *refill.Growth) { g.Note(r.Terms, p.end, now()) })
 		}
 	}
+	r.update(func() { r.activity.NoteEnds(ends, now()) })
 	return r.begin(ctx, bookmarks)
 }
 
@@ -128,7 +165,7 @@ func (r *round) survey(ctx context.Context) (err error) {
 func (r *round) begin(ctx context.Context, bookmarks []int64) (err error) {
 	retention := int64(-1)
 	if r.filler.isShared() && slices.ContainsFunc(r.partitions, func(p partition) bool { return p.oldest > 0 }) {
-		if retention, err = r.filler.kafka.retention(ctx, r.Name); err != nil {
+		if retention, err = r.kafka().retention(ctx, r.Name); err != nil {
 			return err
 		}
 	}

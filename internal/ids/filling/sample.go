@@ -29,26 +29,26 @@ type Sample struct {
 
 // IDOf returns the id of a topic. It is zero if there is no such topic.
 func (k *Kafka) IDOf(ctx context.Context, name string) ([16]byte, error) {
-	all, err := k.topics(ctx, name)
+	all, err := k.once().topics(ctx, name)
 	return all[name], err
 }
 
 // Sample reads a few ids of a topic's window.
 func (k *Kafka) Sample(ctx context.Context, t *Topic) (s Sample, err error) {
-	all, err := k.partitions(ctx, t)
+	all, err := k.once().partitions(ctx, t)
 	if err != nil {
 		return s, err
 	}
 	// Clocks differ, so the very oldest ids may have expired with good reason.
 	learner := refill.Learner{Window: t.Window - t.Window/50, SkipsFuture: true}
-	k.findOffsets(ctx, t, all, now()-learner.Window, func(*partition) bool { return true })
+	k.once().findOffsets(ctx, t, all, now()-learner.Window, func(*partition) bool { return true })
 	if err := firstError(all); err != nil {
 		return s, err
 	}
 	all = slices.DeleteFunc(all, func(p partition) bool { return p.start == p.end })
 	for _, p := range all[:min(len(all), sampledPartitions)] {
 		c := refill.Chunk{Partition: p.index}
-		err := k.at(ctx, t.Name, p.leader, func(log *kafkalog.Reader) error {
+		err := k.once().at(ctx, t.Name, p.leader, func(log *kafkalog.Reader) error {
 			log.Index = p.index
 			middle := min(p.start+sampledRecords, p.end)
 			if err := t.sample(ctx, log, &learner, &c, p.start, middle); err != nil || middle == p.end {
@@ -62,7 +62,7 @@ func (k *Kafka) Sample(ctx context.Context, t *Topic) (s Sample, err error) {
 		s.IDs = append(s.IDs, c.IDs...)
 	}
 	if len(all) > 0 {
-		s.IsCompacted, _, _ = k.compacts(ctx, t.Name) // it only chooses the advice
+		s.IsCompacted, _, _ = k.once().compacts(ctx, t.Name) // it only chooses the advice
 	}
 	return s, nil
 }

@@ -67,17 +67,47 @@ func (f *Filler) Holds(name string, id [16]byte) (holds bool, epoch uint64) {
 	if t == nil || t.isLeftOut {
 		return false, 0
 	}
-	return t.holds(), epoch
+	return t.meetWrite(), epoch
+}
+
+// Prefer lets a topic go first whose writes are refused until it is read.
+func (f *Filler) Prefer(name string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, t := range f.topics {
+		if t.Name == name {
+			t.meetWrite()
+		}
+	}
+}
+
+// meetWrite is holds for a write that has come. The lock is held.
+func (t *topic) meetWrite() (holds bool) {
+	if wasIdle := t.activity.Note(now()); wasIdle {
+		signal(t.wake)
+	}
+	holds = t.holds()
+	if holds && !isClosed(t.awaited) {
+		close(t.awaited)
+		t.clock.Start(now())
+	}
+	return holds
 }
 
 // holds reports whether the topic's writes wait. It opens a gap if the epoch has changed. The lock is held.
 func (t *topic) holds() bool {
 	epoch, isUp := t.filler.epoch()
-	if isUp && t.gap.Meet(epoch, now()) {
+	clock := t.clock.Read(now())
+	if isUp && t.gap.Meet(epoch, clock) {
 		t.total = 0
 		signal(t.wake)
 	}
-	return isUp && !t.isLeftOut && t.gap.Holds(t.Terms, now())
+	holds := isUp && !t.isLeftOut && t.gap.Holds(t.Terms, clock)
+	if !holds && isClosed(t.awaited) {
+		t.awaited = make(chan struct{})
+		t.clock.Stop(now())
+	}
+	return holds
 }
 
 // IsHalfRead reports whether the memory may have ids of a partition, but not yet the marks of the records behind them.

@@ -10,6 +10,7 @@ import (
 	"github.com/IBM/sarama"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/ids/filling/pace"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/records"
@@ -36,6 +37,7 @@ const (
 	quickPause = 100 * time.Millisecond
 	retryPause = time.Second
 	longPause  = 10 * time.Second // somebody has to act
+	idlePause  = pace.IdlePause * time.Millisecond
 	policyAge  = time.Minute
 )
 
@@ -62,6 +64,10 @@ type topic struct {
 	growths    []refill.Growth // by partition; they outlast a change of the rule
 	isLeftOut  bool
 	isOver     bool
+	activity   pace.Activity
+	awaited    chan struct{} // closed while a write waits for the gap
+	// clock gives the gap its time. It runs only while the topic is read or awaited, so no gap expires in a queue.
+	clock pace.Stopwatch
 
 	// Only its goroutines use these.
 	index        Index
@@ -71,8 +77,9 @@ type topic struct {
 	valuesAreOld bool
 	policyAt     time.Time // when its cleanup.policy was last asked for
 	lastEpoch    uint64
-	failures     int // of rounds, in a row
-	misses       int // the same for errGone
+	failures     int  // of rounds, in a row
+	misses       int  // the same for errGone
+	wasBusy      bool // the last round has ended with errBusy
 	shown        *notice.Kind
 	unreadable   sync.Map // the kinds of notices about its records that were given
 }
@@ -106,13 +113,22 @@ func (t *topic) run(ctx context.Context) {
 
 // endRound records the result of a round, and returns how long the topic pauses.
 func (t *topic) endRound(r *round, err error) time.Duration {
+	t.wasBusy = errors.Is(err, errBusy)
+	if t.wasBusy { // nothing has failed, so writes still wait
+		return quickPause
+	}
 	if err != nil && err != errLeftOut {
 		return t.fail(r, err)
 	}
 	t.failures, t.misses = 0, 0
 	t.show(nil, nil)
 	var total int64
+	var isIdle bool
 	t.update(func() {
+		if r.closesGap { // the other Oncegates are about to add their lacks
+			t.activity.Note(now())
+		}
+		isIdle = t.activity.IsIdle(now())
 		total = t.total
 		t.left, t.isLeftOut, t.isOver = nil, err == errLeftOut, !t.filler.isShared()
 		if !t.isLeftOut {
@@ -124,6 +140,9 @@ func (t *topic) endRound(r *round, err error) time.Duration {
 	}
 	if r.closesGap && total > 0 {
 		t.filler.log.Info("all ids of a topic's window are known", zap.String("topic", t.Name), zap.Int64("records", total), zap.Duration("took", time.Since(r.began)))
+	}
+	if isIdle {
+		return idlePause
 	}
 	return restPause
 }
@@ -190,7 +209,7 @@ func (t *topic) show(kind *notice.Kind, err error) {
 
 // checkPolicy returns errLeftOut if the topic is not filled. The log does not show all marks that the Oncegates of a shared store
 // have set, and an id without its mark could leave a wrong last value.
-func (t *topic) checkPolicy(ctx context.Context) error {
+func (t *topic) checkPolicy(ctx context.Context, kafka asker) error {
 	isShared := t.filler.isShared()
 	if isShared && t.Precaution {
 		return errLeftOut
@@ -198,7 +217,7 @@ func (t *topic) checkPolicy(ctx context.Context) error {
 	if time.Since(t.policyAt) < policyAge {
 		return nil
 	}
-	isCompacted, isKnown, err := t.filler.kafka.compacts(ctx, t.Name)
+	isCompacted, isKnown, err := kafka.compacts(ctx, t.Name)
 	needsPolicy := isShared || t.IDsBy.SkipsCompacted() && t.IDsBy.By != records.ByContent
 	switch {
 	case err != nil && !kafkalog.IsFinal(err):

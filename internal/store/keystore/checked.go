@@ -15,7 +15,8 @@ import (
 )
 
 // For each topic, the store keeps the time since which all its ids were checked. The first Oncegate that enforces the rule sets
-// it, and one that writes unchecked deletes it. So the start of an Oncegate changes nothing. Each reads it once a second.
+// it, and one that writes unchecked deletes it. So the start of an Oncegate changes nothing. Each reads it once a second
+// while the precaution of its batches depends on it.
 //
 // Its name is "oncegate:checked:TOPIC", and its value is text: "SINCE IDENTITY WINDOW", with times in milliseconds. Earlier
 // releases ignore it. Another layout gets another name.
@@ -46,7 +47,7 @@ return since`
 
 const (
 	checkedTTL  = 90 * 24 * time.Hour // beyond the window; then the topic is probably gone
-	checkedIdle = 10 * time.Minute    // after so long without a batch, a topic's time is no longer read
+	checkedIdle = 10 * time.Minute    // after so long without a batch, a topic's time is no longer polled
 )
 
 // checkedTopics is what this process knows of these times.
@@ -58,28 +59,70 @@ type checkedTopics struct {
 
 type checkedTopic struct {
 	since    int64
-	used     time.Time
+	used     time.Time // by the precaution; zero unless the time is polled
+	readAt   time.Time
+	entry    string // as it was then
+	whole    int64  // the time of sinceName then
 	times    string // what the entry of an empty topic must hold
 	wasEmpty bool   // it holds that
 }
 
 // CheckedSince returns the time since which the store has all ids of a topic, in milliseconds. It is the current time if that
-// is not known. The first call for a topic waits for the store.
+// is not known. The first call for a topic waits for the store. From then on the time is polled, so that batches need not wait.
 func (s *backend) CheckedSince(ctx context.Context, e Enforced) int64 {
 	c := &s.checked
-	c.mu.Lock()
-	isKnown := c.known[e] != nil
-	c.mu.Unlock()
-	if !isKnown && s.down.Load() == nil {
-		_ = s.readChecked(ctx, []Enforced{e})
+	isPolled := !c.get(e).used.IsZero()
+	if !isPolled && (s.down.Load() != nil || s.readChecked(ctx, []Enforced{e}) != nil) {
+		return time.Now().UnixMilli()
 	}
+	c.mu.Lock()
+	if t := c.known[e]; t != nil {
+		t.used = time.Now()
+	}
+	c.mu.Unlock()
+	return s.lastChecked(e)
+}
+
+// ReadChecked is CheckedSince for a caller that can wait. It starts no polling, and takes one command if nothing has changed.
+//
+//go:noinline
+func ReadChecked(ctx context.Context, store *Store, e Enforced) int64 {
+	s := store.hidden.(*backend)
+	if s.down.Load() == nil && !s.isCheckedCurrent(ctx, e) && s.readChecked(ctx, []Enforced{e}) != nil {
+		return time.Now().UnixMilli()
+	}
+	return s.lastChecked(e)
+}
+
+// isCheckedCurrent reports whether a topic's time is as it was last read, and needs no renewal.
+func (s *backend) isCheckedCurrent(ctx context.Context, e Enforced) bool {
+	t := s.checked.get(e)
+	if time.Since(t.readAt) > checkedIdle || t.whole != s.since.Load() {
+		return false
+	}
+	values, err := s.execAll(ctx, s.client(), [][]any{{"get", nameOfChecked(e.Topic)}})
+	return err == nil && values[0] == t.entry
+}
+
+// get returns a copy of what is known of a topic.
+func (c *checkedTopics) get(e Enforced) checkedTopic {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t, now := c.known[e], time.Now()
-	if t == nil || c.unchecked[e.Topic] || s.lost.Load() {
-		return now.UnixMilli()
+	if t := c.known[e]; t != nil {
+		return *t
 	}
-	t.used = now
+	return checkedTopic{}
+}
+
+// lastChecked returns a topic's time as it was last read.
+func (s *backend) lastChecked(e Enforced) int64 {
+	c := &s.checked
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.known[e]
+	if t == nil || c.unchecked[e.Topic] || s.lost.Load() {
+		return time.Now().UnixMilli()
+	}
 	if t.wasEmpty {
 		return 0
 	}
@@ -148,8 +191,18 @@ func (s *backend) NoteUnchecked(topic [16]byte) {
 func (s *backend) syncChecked(ctx context.Context) error {
 	c := &s.checked
 	c.mu.Lock()
-	maps.DeleteFunc(c.known, func(_ Enforced, t *checkedTopic) bool { return time.Since(t.used) > checkedIdle })
-	inUse := sorting.Sorted(maps.Keys(c.known), func(a, b Enforced) int { return bytes.Compare(a.Topic[:], b.Topic[:]) })
+	var inUse []Enforced
+	for e, t := range c.known {
+		switch {
+		case time.Since(t.used) <= checkedIdle:
+			inUse = append(inUse, e)
+		case time.Since(t.readAt) > 2*checkedIdle: // ReadChecked would have renewed it
+			delete(c.known, e)
+		default:
+			t.used = time.Time{}
+		}
+	}
+	sorting.Sort(inUse, func(a, b Enforced) int { return bytes.Compare(a.Topic[:], b.Topic[:]) })
 	unchecked := sorting.Sorted(maps.Keys(c.unchecked), func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
 	for e, t := range c.known {
 		if c.unchecked[e.Topic] {
@@ -206,10 +259,12 @@ func (s *backend) readChecked(ctx context.Context, all []Enforced) error {
 	}
 	for i, e := range all {
 		if c.known[e] == nil {
-			c.known[e] = &checkedTopic{used: now}
+			c.known[e] = new(checkedTopic)
 		}
 		text, _ := responses[i].Text()
 		t, since := c.known[e], max(timeIn(text), timeIn(whole.Val()))
+		t.readAt, t.whole = now, timeIn(whole.Val())
+		t.entry = fmt.Sprintf("%v %v %v", timeIn(text), e.Identity, milliseconds(s.window(e.Window)))
 		t.times = fmt.Sprint(timeIn(text), timeIn(whole.Val()))
 		// If this process knows of a later time, the store has gone back to an older state.
 		t.wasEmpty = empty[i].Val() == t.times && since >= t.since

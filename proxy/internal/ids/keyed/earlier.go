@@ -3,6 +3,7 @@ package keyed
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/ids/filling"
+	"github.com/oncegate/oncegate/internal/ids/filling/pace"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
@@ -39,9 +41,14 @@ type watchedTopic struct {
 	isWritten bool      // this process has got a batch for it
 	isDone    bool      // it was sampled under this rule
 	isShort   bool      // it is read to its end, and still lacks ids
+
+	checkedSince int64 // as of the last look; math.MaxInt64 if that time had not begun
+	looks        pace.Looks
+	hasBatch     bool // since the last look
+	misses       int  // how often in a row a broker has not known it
 }
 
-// maxWatched limits the topics, since each costs the store three commands in a second.
+// maxWatched limits the topics, since each is sampled, and costs the store a command now and then.
 const maxWatched = 100
 
 // watch adds a topic. Its id is zero unless it has got a batch. At the first one it is sampled again, since its producers may
@@ -53,6 +60,49 @@ func (e *earlierIDs) watch(name string, id [16]byte) {
 	isWritten := id != [16]byte{}
 	if isKnown && isWritten && (id != t.id || !t.isWritten) || !isKnown && len(e.topics) < maxWatched {
 		e.topics[name] = watchedTopic{id: id, isWritten: isWritten}
+	} else if isKnown && isWritten && !t.hasBatch {
+		t.hasBatch = true
+		e.topics[name] = t
+	}
+}
+
+// replace stores what a look has found, unless watch has begun the topic anew meanwhile.
+func (e *earlierIDs) replace(name string, before, after watchedTopic) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if t := e.topics[name]; t.id == before.id && t.isWritten == before.isWritten {
+		after.hasBatch = t.hasBatch && !before.hasBatch
+		e.topics[name] = after
+	}
+}
+
+func (e *earlierIDs) forget(name string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	delete(e.topics, name)
+}
+
+// forgetDeleted frees the places of deleted topics. It takes three answers, since a broker that starts knows no topic.
+func (e *earlierIDs) forgetDeleted(ctx context.Context, kafka *filling.Kafka) {
+	const enough = 3
+	ids := make(map[string][16]byte)
+	for name, t := range e.all() {
+		if t.id != [16]byte{} {
+			ids[name] = t.id
+		}
+	}
+	gone := kafka.Gone(ctx, ids)
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for name, t := range e.topics {
+		t.misses++
+		if t.id != ids[name] || !slices.Contains(gone, name) {
+			t.misses = 0
+		}
+		e.topics[name] = t
+		if t.misses == enough {
+			delete(e.topics, name)
+		}
 	}
 }
 
@@ -70,23 +120,24 @@ func (k *Keys) WatchEarlierIDs(ctx context.Context, cluster *upstream.Cluster, c
 	}
 	e := &k.earlier
 	kafka := awaitKafka(ctx, cluster, client)
+	listedAt := time.Now()
 	for ticks := time.Tick(time.Second); ctx.Err() == nil; {
+		if kafka != nil && time.Since(listedAt).Milliseconds() >= pace.IdlePause {
+			e.forgetDeleted(ctx, kafka)
+			listedAt = time.Now()
+		}
 		k.watchNamedTopics()
 		filled, _ := k.filler.States()
 		for name, t := range e.all() {
 			rule, before := k.Rules().Of(name), t
 			readsNoMore := slices.ContainsFunc(filled, func(s filling.State) bool { return s.ID == t.id && (s.IsLeftOut || s.IsOver && s.IsWhole) })
-			if rule.Enforced() {
-				k.lookAt(ctx, kafka, rule, name, &t, !k.Rebuild || readsNoMore, log)
-				t.warnOfUnread(filled, log)
-			}
-			e.mu.Lock()
 			if !rule.Enforced() {
-				delete(e.topics, name)
-			} else if e.topics[name] == before {
-				e.topics[name] = t
+				e.forget(name)
+				continue
 			}
-			e.mu.Unlock()
+			k.lookAt(ctx, kafka, rule, name, &t, !k.Rebuild || readsNoMore, log)
+			t.warnOfUnread(filled, log)
+			e.replace(name, before, t)
 		}
 		select {
 		case <-ticks:
@@ -134,7 +185,7 @@ func (k *Keys) lookAt(ctx context.Context, kafka *filling.Kafka, rule *Rule, nam
 	if t.rule != topic.Rule || t.terms != topic.Terms {
 		*t = watchedTopic{id: t.id, isWritten: t.isWritten, rule: topic.Rule, terms: topic.Terms}
 	}
-	checkedSince := k.checkedSince(ctx, &Batch{Origin: Origin{Topic: name, TopicID: t.id, Rule: rule}}, t.isWritten)
+	checkedSince := k.checkedSince(ctx, &Batch{Origin: Origin{Topic: name, TopicID: t.id, Rule: rule}}, t)
 	if needsSample && mayAsk && !t.isDone {
 		found, err := k.sample(ctx, kafka, topic, checkedSince)
 		t.isDone, t.sampleAt = err == nil, time.Now().Add(retryPause)
@@ -148,11 +199,28 @@ func (k *Keys) lookAt(ctx context.Context, kafka *filling.Kafka, rule *Rule, nam
 
 // checkedSince returns since when all writes to a batch's topic were checked. In a shared store, that time begins with the topic's
 // first batch. Until then it is only read, since the precaution depends on it.
-func (k *Keys) checkedSince(ctx context.Context, kb *Batch, isWritten bool) int64 {
-	if shared, isShared := k.store.(*sharedStore); isShared && !isWritten {
-		return keystore.PeekChecked(ctx, k.Store, shared.enforced(kb))
+// Without a batch, the store is asked ever less often.
+func (k *Keys) checkedSince(ctx context.Context, kb *Batch, t *watchedTopic) int64 {
+	shared, isShared := k.store.(*sharedStore)
+	if !isShared {
+		return k.store.checkedSince(ctx, kb)
 	}
-	return k.store.checkedSince(ctx, kb)
+	now := time.Now().UnixMilli()
+	epoch, isUp := keystore.EpochOf(k.Store)
+	if isUp && !t.hasBatch && !t.looks.IsDue(epoch, t.terms.Window, now) {
+		return min(t.checkedSince, now)
+	}
+	t.looks.Note(epoch, now)
+	read := keystore.PeekChecked
+	if t.isWritten {
+		read = keystore.ReadChecked
+	}
+	since := read(ctx, k.Store, shared.enforced(kb))
+	t.checkedSince = since
+	if since >= now {
+		t.checkedSince = math.MaxInt64
+	}
+	return since
 }
 
 // lack says that a rule lacks ids up to a time.

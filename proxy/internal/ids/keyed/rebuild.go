@@ -66,12 +66,7 @@ func awaitKafka(ctx context.Context, cluster *upstream.Cluster, client *kafkalog
 	if ctx.Err() != nil || cluster.Guarded() {
 		return nil
 	}
-	return &filling.Kafka{Client: client, Cluster: cluster, Brokers: func() (addrs []string) {
-		for _, b := range cluster.Brokers() {
-			addrs = append(addrs, b.Addr)
-		}
-		return addrs
-	}}
+	return &filling.Kafka{Client: client, Cluster: cluster}
 }
 
 // Fill reads ids from their topics until ctx ends. k may be nil.

@@ -16,11 +16,12 @@ import (
 // The memory reads a topic once, if its rule may lack ids. If it has started without any, clients get a retriable error for the
 // topic meanwhile, however long that takes. Otherwise their writes wait for a while; see refill.Gap.
 
-// IsRebuilding reports whether a topic's clients get that error.
+// IsRebuilding reports whether a topic's clients get that error. The topic is then read before those without clients.
 func (k *Keys) IsRebuilding(topic string) bool {
 	if !k.rebuilding.Load() {
 		return false
 	}
+	k.filler.Prefer(topic)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.unread == nil || k.unread[topic]
@@ -101,8 +102,9 @@ func (k *Keys) heldInMemory(key keys.Key) *keys.Held {
 
 // Nobody else reads for this memory.
 
-func (x *memoryIndex) Lead(context.Context, int64, bool) (int64, error) { return 0, nil }
-func (x *memoryIndex) Rest(context.Context, time.Duration)              {}
+func (x *memoryIndex) Lead(context.Context, int64, bool) (int64, error)      { return 0, nil }
+func (x *memoryIndex) TakeLook(context.Context, time.Duration) (bool, error) { return true, nil }
+func (x *memoryIndex) Rest(context.Context, time.Duration)                   {}
 
 // noteRead records which rules have the ids of their whole windows, and lets the clients of the finished topics go on.
 func (k *Keys) noteRead(rules filling.Rules, all []filling.State) {
