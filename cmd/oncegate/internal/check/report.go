@@ -189,13 +189,14 @@ func (r *Report) String() string {
 		b.WriteString("Not ready. Repair this first:\n")
 		list(r.Problems)
 		others = slices.Concat(r.Unconfirmed, others)
+	case len(r.missing) > 0:
+		b.WriteString("Messages may be missing. Oncegate can start, but a rule has skipped conflicts:\n")
+		list(r.missing)
+		others = slices.DeleteFunc(others, func(f Fault) bool { return slices.Contains(r.missing, f) })
+		others = slices.Concat(r.Unconfirmed, others)
 	case len(r.Unconfirmed) > 0:
 		b.WriteString("Not confirmed. Oncegate can start, but the check could not see that it will protect your messages:\n")
 		list(r.Unconfirmed)
-	case len(r.missing) > 0:
-		b.WriteString("Messages may be missing. Oncegate can work with this Kafka cluster, but a rule has skipped conflicts:\n")
-		list(r.missing)
-		others = slices.DeleteFunc(others, func(f Fault) bool { return slices.Contains(r.missing, f) })
 	default:
 		b.WriteString("Ready. Oncegate can work with this Kafka cluster.\n")
 	}

@@ -43,3 +43,17 @@ func TestFieldsAreDocumented(t *testing.T) {
 		t.Errorf("docs/reference/output.md has the fields\n%q, want\n%q", documented, want)
 	}
 }
+
+func TestMissingMessagesOutrankWhatIsNotConfirmed(t *testing.T) {
+	r := New()
+	r.noteUnseen("an empty topic", "")
+	r.warnOfUnseen("an unknown limit", "")
+	if got := r.String(); !strings.HasPrefix(got, "Not confirmed") {
+		t.Error(got)
+	}
+	r.warnOfMissing("a conflict", "")
+	const rest = "- a conflict\n\nLook at this, too:\n\n- an empty topic\n\n- an unknown limit\n"
+	if got := r.String(); !strings.HasPrefix(got, "Messages may be missing") || !strings.HasSuffix(got, rest) {
+		t.Error(got)
+	}
+}
