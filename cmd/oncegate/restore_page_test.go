@@ -46,5 +46,6 @@ func TestTheCommandOnThePageWorksWithTLS(t *testing.T) {
 		t.Setenv(name, "")
 	}
 	checkWith(t, strings.Split(strings.TrimSpace(string(variables)), "\n")...)
-	expectCommand(t, command+" --id a", 0, "put back into payments: 1\n")
+	expectCommand(t, command, 0, "would be put back into payments: 1\n")
+	expectCommand(t, strings.Replace(command, "--dry-run", "--id a", 1), 0, "put back into payments: 1\n", "!would")
 }

@@ -291,7 +291,7 @@ tests:
           - exp_labels: {severity: warning, namespace: pay, pod: a}
             exp_annotations:
               summary: A client of pay/a sends new content under old keys
-              description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own. If the rule has dead-letter= and compare=, 'oncegate restore --conflicts' puts them back. See them first with --dry-run, and choose with --id.
+              description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own. If the rule has dead-letter= and compare=, 'oncegate restore --topic TOPIC --conflicts --dry-run' shows those that the topic lacks. Unless one was sent again with another id, put it back with --id and its id instead of --dry-run.
 
   - name: a rule finds no ids
     interval: 1m

@@ -248,5 +248,5 @@ func (w *Writer) logResult(box *topicWriter, topic string, err error) {
 		notice.LetterWriteFailed.Log(w.log, zap.String("dead_letter", topic), zap.Error(err))
 		return
 	}
-	w.log.Info("messages that a rule leaves out are kept in its dead-letter topic; 'oncegate restore' puts them back", zap.String("dead_letter", topic))
+	w.log.Info("messages that a rule leaves out are kept in its dead-letter topic; 'oncegate help restore' says how to put one back", zap.String("dead_letter", topic))
 }

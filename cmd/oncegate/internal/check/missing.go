@@ -119,7 +119,7 @@ func (c *checker) checkSkipped(ctx context.Context, s *skipped) {
 	}
 	since := s.since.UTC().Format("2006-01-02T15:04Z")
 	dryRun := "'oncegate restore --topic " + s.topic + " --conflicts --dry-run'"
-	do := dryRun + " shows them. Put one back with its --id, unless it was sent again with another id"
+	do := dryRun + " shows them. Unless one was sent again with another id, put it back: replace --dry-run by --id and its id"
 	if s.rule.Compare == nil {
 		do = "they may be repeats with a new time: name what must be equal with compare= in the rule. Then " + do
 	}
@@ -133,7 +133,8 @@ func (c *checker) checkSkipped(ctx context.Context, s *skipped) {
 	}
 	if len(uncompared) > 0 {
 		warn(fmt.Sprintf("conflicts since %s that are not in %s, and have no original there: %d, at %s in %s", since, s.topic, len(uncompared), fields.Some(uncompared), s.rule.DeadLetter),
-			"if the rule had another identity then, 'oncegate restore --by' puts them back; otherwise compare them yourself")
+			"if the rule had another identity then, 'oncegate restore --topic "+s.topic+" --by "+printable.ShellWord(s.rule.Identity.String())+" --dry-run' counts those that are missing; "+
+				"otherwise "+dryRun+" says what to do")
 	}
 }
 

@@ -41,7 +41,7 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 		accept = "add dead-letter=TOPIC; if not, add the header to the identity"
 	}
 	if s.lettersUnread {
-		accept += ". If 'oncegate restore --conflicts' has put them back, the rule can stay; the check could not read " + rule.DeadLetter + " to see that"
+		accept += ". If they are conflicts that were put back, the rule can stay; the check could not read " + rule.DeadLetter + " to see that"
 	}
 	text := "enforce would leave out " + count(different) + ": they " + same
 	switch {

@@ -22,7 +22,8 @@ func (s *status) advise(one *sign) {
 	}
 	if one.isPast {
 		if one.level == notice.MayBeLost {
-			one.remedy = "if they were messages of their own, put them back from the rule's dead-letter topic: with the command under the rule, or with 'oncegate restore --conflicts'. Without such a topic, send them again"
+			one.remedy = "if they were messages of their own, look for them in the rule's dead-letter topic: with the command under the rule, " +
+				"or with 'oncegate restore --topic TOPIC --conflicts --dry-run'. " + putBackAdvice + ". Without such a topic, send those again that nobody has sent again yet"
 		}
 		return
 	}
@@ -63,14 +64,14 @@ func (s *status) advise(one *sign) {
 		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + findIDAdvice(one.Topic)
 	case r.Rule.DeadLetter != "" && r.Rule.Compare != "":
 		one.remedy = fmt.Sprintf("they are kept in %s. 'oncegate restore --topic %s --conflicts --dry-run' tells which are still missing. "+
-			"Put one back with the command under the rule and --id, and give each message its own id. "+
+			"So does the command under the rule. "+putBackAdvice+". Give each message its own id. "+
 			"If they are repeats, %s", r.Rule.DeadLetter, one.Topic, ifRepeats)
 	case r.Rule.DeadLetter != "":
 		one.remedy = fmt.Sprintf("they are kept in %s. Name what must be equal in a true repeat with compare=. Or, if the id is wrong, correct the rule: %s. "+
-			"Then put back the messages that are missing: with 'oncegate restore --conflicts' after the first change, or with its --by after the second. "+
-			"With --dry-run, it tells which are still missing", r.Rule.DeadLetter, findIDAdvice(one.Topic))
+			"After the first change, 'oncegate restore --topic %s --conflicts --dry-run' tells which are still missing. After the second, use its --by instead of --conflicts. "+
+			putBackAdvice, r.Rule.DeadLetter, findIDAdvice(one.Topic), one.Topic)
 	default:
-		one.remedy = fmt.Sprintf("if they are messages of their own, they are lost and must be sent again. To keep further ones, add dead-letter=TOPIC now. "+
+		one.remedy = fmt.Sprintf("if they are messages of their own, they are lost and must be sent again, unless their sender has done that with a new id. To keep further ones, add dead-letter=TOPIC now. "+
 			"Or stop idempotent producers first, since they can get a fatal error, and change enforce to observe. Then correct the rule: %s. "+
 			"If they are repeats, %s", findIDAdvice(one.Topic), ifRepeats)
 	}
@@ -78,6 +79,9 @@ func (s *status) advise(one *sign) {
 		one.remedy += fmt.Sprintf(". This notice stays when they are back. It ends %.0f hours after the last conflict, or when the rule changes or Oncegate restarts", lossShownFor.Hours())
 	}
 }
+
+// putBackAdvice follows a dry run.
+const putBackAdvice = "Unless one was sent again with another id, put it back: replace --dry-run by --id and its id"
 
 func findIDAdvice(topic string) string {
 	return "'oncegate audit --topic " + topic + " --suggest' looks for a better id"

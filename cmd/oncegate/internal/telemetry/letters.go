@@ -18,8 +18,8 @@ import (
 type DeadLetters struct {
 	Topic   string `json:"topic"`
 	Written uint64 `json:"written"` // since Oncegate's start, also under earlier rules
-	// Restore has the commands that put back those that are missing, for the first topics. It is empty without a
-	// conflict or a corrected identity.
+	// Restore has the dry runs that tell which are missing, for the first topics. It is empty without a conflict or a
+	// corrected identity. No command writes, since a sender may have sent its message again with a new id.
 	Restore []string `json:"restore"`
 }
 
@@ -51,7 +51,7 @@ func addDeadLetters(list []Rule, v *scene, written map[counts.LetterSource]uint6
 	}
 }
 
-// restoreCommand returns the command that puts back the messages that are missing among these dead letters. It
+// restoreCommand returns the dry run for the messages that are missing among these dead letters. It
 // returns "" if none is known to be missing, or if nothing tells them from true repeats.
 func restoreCommand(rule *proxy.RuleState, from counts.LetterSource, prefix, broker string) string {
 	command := prefix + fmt.Sprintf("oncegate restore --brokers %s --dead-letter %s --topic %s", printable.ShellWord(broker), from.DeadLetter, printable.ShellWord(from.Topic))
@@ -61,7 +61,7 @@ func restoreCommand(rule *proxy.RuleState, from counts.LetterSource, prefix, bro
 		if parts := strings.Split(identity, "+"); slices.Contains(parts, "content") || slices.Contains(parts, "key") {
 			return ""
 		}
-		return command + " --by " + printable.ShellWord(identity)
+		return command + " --by " + printable.ShellWord(identity) + " --dry-run"
 	}
 	if rule.Conflicts == 0 || rule.Rule.Compare == "" {
 		return ""
@@ -71,7 +71,7 @@ func restoreCommand(rule *proxy.RuleState, from counts.LetterSource, prefix, bro
 	if rule.Rule.Precaution == "on" { // or a conflict could replace a newer value
 		text += " precaution=on"
 	}
-	return "IDEMPOTENCY_KEYS=" + printable.ShellWord(text) + " " + command + " --conflicts"
+	return "IDEMPOTENCY_KEYS=" + printable.ShellWord(text) + " " + command + " --conflicts --dry-run"
 }
 
 // identityOf returns the identity in a rule's name.

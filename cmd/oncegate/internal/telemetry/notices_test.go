@@ -166,7 +166,7 @@ func TestACorrectedRuleEndsItsNotice(t *testing.T) {
 	}
 	r.proxy.SetKeyRules([]keyed.Rule{keeping("id")})
 	s = r.await(notice.Protected)
-	want := []string{"oncegate restore --brokers " + r.broker.ListenAddrs()[0] + " --dead-letter left-out --topic orders --by json:id"}
+	want := []string{"oncegate restore --brokers " + r.broker.ListenAddrs()[0] + " --dead-letter left-out --topic orders --by json:id --dry-run"}
 	if l := s.Rules[0].DeadLetters; len(s.PastNotices) != 1 || s.PastNotices[0].Level != notice.MayBeLost || l.Written != 20 || !slices.Equal(l.Restore, want) {
 		t.Errorf("the page has %+v and %+v", s.PastNotices, l)
 	}

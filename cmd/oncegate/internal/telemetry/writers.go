@@ -16,6 +16,9 @@ type Writers struct {
 
 	Clients         int `json:"clients"`          // how many clients write
 	MatchingClients int `json:"matching_clients"` // how many of them have a matching row
+
+	// Unanswered counts the Produce requests that wait. A client has no row while its first one waits for the topic's ids.
+	Unanswered int `json:"unanswered"`
 }
 
 // Writer is one client that writes to one topic. It has the weakest promise among its active partitions,

@@ -44,13 +44,20 @@ func before(t *testing.T, broker *kfake.Cluster, rules ...keyed.Rule) (address, 
 // beforeAddresses is withRules for the broker at these addresses.
 func beforeAddresses(t *testing.T, brokers []string, rules ...keyed.Rule) (address, page string) {
 	t.Helper()
+	p, page := withKeys(t, brokers, keyed.Config{Rules: rules, Window: time.Hour, Bytes: 1 << 20})
+	return p.Addr().String(), page
+}
+
+// withKeys starts an Oncegate with these settings for ids. It also returns the address of its page.
+func withKeys(t *testing.T, brokers []string, keys keyed.Config) (_ *proxy.Proxy, page string) {
+	t.Helper()
 	up := upstream.Config{Brokers: brokers, DialTimeout: wait.Limit, RefreshInterval: time.Minute, Log: zap.NewNop()}
 	dialer := upstream.NewDialer(up)
 	cluster := upstream.NewCluster(up, dialer)
 	p, err := proxy.Start(proxy.Config{
 		Dialer: dialer, Cluster: cluster, Bootstrap: up.Brokers, Listen: "127.0.0.1:0", BrokerBase: kafka.Ports(t, 1), BrokerCount: 1,
 		MaxFrame: 1 << 20, MemoryBudget: 4 << 20, FrameTimeout: wait.Limit, GiveUp: wait.Limit, Idle: time.Minute, CacheBytes: 1 << 20,
-		Stamp: true, InDoubtTTL: time.Minute, Keys: keyed.Config{Rules: rules, Window: time.Hour, Bytes: 1 << 20}, Log: up.Log,
+		Stamp: true, InDoubtTTL: time.Minute, Keys: keys, Log: up.Log,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +74,7 @@ func beforeAddresses(t *testing.T, brokers []string, rules ...keyed.Rule) (addre
 	server := httptest.NewServer(admin)
 	t.Cleanup(server.Close)
 	t.Cleanup(admin.ShowStatus(true))
-	return p.Addr().String(), server.URL
+	return p, server.URL
 }
 
 // The page shows each rule with its counts, and the records that were left out. Long texts fit a phone.

@@ -30,7 +30,7 @@ func conflictAdvice(rule *keyed.Rule) string {
 		observed      = "'oncegate check kafka' names the fields in which they differ: "
 		rejected      = ", or remove conflict=reject"
 		keepThem      = "; and add conflict=reject or dead-letter= to the rule, so that none is lost"
-		restore       = "'oncegate restore --topic TOPIC --conflicts' puts them back from the dead-letter topic; see them first with --dry-run, and choose with --id"
+		restore       = "'oncegate restore --topic TOPIC --conflicts --dry-run' shows those that the topic lacks. Unless one was sent again with another id, put it back: replace --dry-run by --id and its id"
 	)
 	var without, with string // for a rule without compare=, and one with it
 	switch {

@@ -116,12 +116,19 @@ function fillProducer(now) {
   };
 }
 
+// whyNoRows says why producers may lack their rows, or returns ''. Each gets its row only when its first write is judged.
+function whyNoRows(state) {
+  if (state.keys?.rebuilding) return 'Writes are held up while earlier ids are read. Their producers show up after that.';
+  return state.writers.unanswered > 0 ? 'Writes are waiting. Their producers show up when they go on.' : '';
+}
+
 function showProducers(state) {
   const w = state.writers, searched = view.get('q');
   list(get('producers'), 'producer', rowsOf(w.rows), fillProducer(new Date(state.now)));
   put(get('count'), searched ? `${number(w.matching_clients)} of ${number(w.clients)}` : `${number(w.clients)}${state.partial ? ' and more' : ''}`);
   get('no-producers').hidden = w.matching > 0;
-  put(get('no-producers'), searched ? `No producer matches “${searched}”.` : `No producer yet. Point one at ${state.bootstrap}, and it shows up here.`);
+  put(get('no-producers'), searched ? `No producer matches “${searched}”.`
+    : whyNoRows(state) || `No producer yet. Point one at ${state.bootstrap}, and it shows up here.`);
   get('more').hidden = w.rows.length >= Math.min(w.matching, 500);
 }
 
@@ -199,9 +206,9 @@ function fillRule(item, [r, inDoubt]) {
   ].filter(Boolean).join(' '));
   fillProgress(filling, r.filling);
   letters.hidden = commands.length === 0;
-  put(letters.children[0], commands.some(c => c.endsWith('--conflicts'))
-    ? 'To put back all conflicts (add --dry-run to see them first, and --id ID to put back only one):'
-    : 'To put back the messages that the earlier rule has skipped:');
+  put(letters.children[0], commands.some(c => c.endsWith('--conflicts --dry-run'))
+    ? 'This shows the conflicts that the topic lacks. Unless one was sent again with another id, put it back: replace --dry-run by --id and its id.'
+    : 'This counts the missing messages that the earlier rule has skipped. If none was sent again with another id, run it without --dry-run to put them back.');
   list(letters.children[1], 'command', commands, fillCommand);
 }
 
@@ -265,12 +272,13 @@ function showHead(level, words) {
 
 function showVerdict(state) {
   const now = new Date(state.now), level = state.verdict.level, past = state.past_notices;
-  const isIdle = level === 'protected' && state.known === 0, words = isIdle ? 'No producer yet' : levels[level];
+  const isIdle = level === 'protected' && state.known === 0;
+  const words = !isIdle ? levels[level] : whyNoRows(state) ? 'Writes wait' : 'No producer yet';
   showHead(isIdle ? 'idle' : level, words);
   get('verdict').hidden = false;
   get('verdict').className = isIdle ? 'idle' : level;
   put(get('verdict-title'), words);
-  put(get('verdict-detail'), isIdle ? `Oncegate is ready. Set a producer’s bootstrap server to ${state.bootstrap}.`
+  put(get('verdict-detail'), isIdle ? whyNoRows(state) || `Oncegate is ready. Set a producer’s bootstrap server to ${state.bootstrap}.`
     : level !== 'protected' ? ''
     : past.some(n => n.level === 'may_be_lost') ? 'Oncegate sees nothing wrong now. But messages may have been lost earlier: see the past notices.'
     : 'Oncegate sees nothing wrong. Each producer’s row says what it is promised.');
