@@ -22,6 +22,7 @@ const (
 	withSchemas  recipe = "With schemas"
 	flatForm     recipe = "The flat form"
 	asEvents     recipe = "As CloudEvents"
+	withMySQL    recipe = "From MySQL"
 	filebeat     recipe = "Filebeat"
 	fluentd      recipe = "Fluentd"
 	flink        recipe = "Flink"
@@ -103,7 +104,7 @@ func report(t *testing.T, label string, alone, gated tally) {
 func TestPageHasEveryRule(t *testing.T) {
 	t.Parallel()
 	all := []recipe{
-		outbox, changeEvents, withSchemas, flatForm, asEvents, rsyslog, filebeat, fluentd,
+		outbox, changeEvents, withSchemas, flatForm, asEvents, withMySQL, rsyslog, filebeat, fluentd,
 		flink, spark, faust, spring, watermill, mirrorMaker, cloudEvents, avro, protobuf,
 	}
 	for _, r := range all {

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Debezium's connector for PostgreSQL. The embedded engine brings Kafka Connect. -->
+<!-- Debezium's connectors for PostgreSQL and MySQL. The embedded engine brings Kafka Connect. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.oncegate.test</groupId>
@@ -7,6 +7,11 @@
   <version>1</version>
   <packaging>pom</packaging>
   <dependencies>
+    <dependency>
+      <groupId>io.debezium</groupId>
+      <artifactId>debezium-connector-mysql</artifactId>
+      <version>3.7.1.Final</version>
+    </dependency>
     <dependency>
       <groupId>io.debezium</groupId>
       <artifactId>debezium-connector-postgres</artifactId>
