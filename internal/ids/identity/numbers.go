@@ -52,12 +52,16 @@ const maxExactDecimal = 512
 // appendExactDecimal appends an Avro decimal, whose bytes are a two's complement, in a form that does not depend on its
 // scale.
 func appendExactDecimal(to, unscaled []byte, scale int64) []byte {
-	n := new(big.Int).SetBytes(unscaled)
-	if unscaled[0] >= 0x80 {
-		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(unscaled))))
-	}
-	number := append(n.Append(nil, 10), 'e')
+	number := append(fromTwosComplement(unscaled).Append(nil, 10), 'e')
 	number = strconv.AppendInt(number, -scale, 10)
 	to = appendExact(append(to, tagNumber), number)
 	return append(to, tagEnd)
+}
+
+func fromTwosComplement(b []byte) *big.Int {
+	n := new(big.Int).SetBytes(b)
+	if b[0] >= 0x80 {
+		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
+	}
+	return n
 }
