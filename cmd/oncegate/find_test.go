@@ -27,12 +27,12 @@ func ruledPayments(t *testing.T, rule string) (broker string, send func(...kgo.R
 // that begin with !.
 func expectCommand(t *testing.T, line string, code int, texts ...string) string {
 	t.Helper()
-	words, err := exec.Command("sh", "-c", `printf '%s\n' `+strings.TrimPrefix(line, "oncegate ")).Output()
+	words, err := exec.Command("sh", "-c", `printf '%s\0' `+strings.TrimPrefix(line, "oncegate ")).Output()
 	if err != nil {
 		t.Fatalf("%s: %v", line, err)
 	}
 	var out strings.Builder
-	got := run(t.Context(), strings.Split(strings.TrimSuffix(string(words), "\n"), "\n"), &out, &out)
+	got := run(t.Context(), strings.Split(strings.TrimSuffix(string(words), "\x00"), "\x00"), &out, &out)
 	rest, isRight := out.String(), got == code
 	for _, text := range texts {
 		if unwanted, ok := strings.CutPrefix(text, "!"); ok {
@@ -45,6 +45,9 @@ func expectCommand(t *testing.T, line string, code int, texts ...string) string 
 	}
 	if !isRight {
 		t.Errorf("%s: exit code %d; want %d and %q:\n%s", line, got, code, texts, &out)
+	}
+	if unsafe := unsafeAdvice(out.String(), false); unsafe != nil && !strings.Contains(line, "--json") {
+		t.Errorf("%s advises %q", line, unsafe)
 	}
 	return out.String()
 }

@@ -44,6 +44,7 @@ func TestReleasedAddressesLeadSomewhere(t *testing.T) {
 		"runbook.md":                                 "OncegateUpstreamDown",
 		"schemas.md#avro":                            "Schema Registry",
 		"security.md":                                "LISTEN_SASL_FILE",
+		"troubleshooting.md#old-dead-letters":        "too old",
 		"start.md#redirect":                          "LISTEN_REDIRECTED",
 	} {
 		file, anchor, hasAnchor := strings.Cut(address, "#")

@@ -23,7 +23,7 @@ type Conflicts struct {
 
 // Print prints a skipped message, and the stored one with its id.
 func (c *Conflicts) Print(ctx context.Context, skipped, stored *identity.Record, at audit.Place) error {
-	id, err := c.describe(ctx, c.Identity, skipped)
+	id, err := c.describe(ctx, c.Identity, skipped, showID)
 	if err != nil {
 		return err
 	}
@@ -33,20 +33,45 @@ func (c *Conflicts) Print(ctx context.Context, skipped, stored *identity.Record,
 		label  string
 		record *identity.Record
 	}{{"stored at " + at.String(), stored}, {"skipped", skipped}} {
-		compared, err := c.describe(ctx, c.Compare, one.record)
+		compared, err := c.describe(ctx, c.Compare, one.record, (*idtext.Reader).Describe)
+		if err != nil {
+			return err
+		}
+		value, err := c.valueOf(ctx, one.record)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(w, "  %s\t%s\n", one.label, compared)
-		fmt.Fprintf(w, "\ttime %s, record key %s\n", idtext.Shown(idtext.Time(one.record.Timestamp)), idtext.Shown(idtext.Bytes(one.record.Key)))
-		fmt.Fprintf(w, "\t%s\n", idtext.Shown(idtext.Bytes(one.record.Value)))
+		fmt.Fprintf(w, "\ttime %s, record key %s\n", idtext.Shown(idtext.Time(one.record.Timestamp)), idtext.DescribeBytes(one.record.Key))
+		fmt.Fprintf(w, "\t%s\n", idtext.Shown(idtext.Bytes(value)))
 	}
 	fmt.Fprintln(w)
 	return w.Flush()
 }
 
+// valueOf returns a record's value. It is decoded if the rule names a binary format.
+func (c *Conflicts) valueOf(ctx context.Context, r *identity.Record) ([]byte, error) {
+	for _, format := range []identity.Kind{identity.KindAvro, identity.KindProtobuf} {
+		if len(r.Value) > 0 && (c.Identity.Has(format) || c.Compare.Has(format)) {
+			reader := identity.Reader{Registry: c.Registry, Topic: c.Topic}
+			text, err := reader.ShowValue(ctx, format, r)
+			return []byte(text), err
+		}
+	}
+	return r.Value, nil
+}
+
+// showFunc returns what a record holds in one part.
+type showFunc func(*idtext.Reader, context.Context, *identity.Record) (string, error)
+
+// showID shows a part as --id takes it.
+func showID(reader *idtext.Reader, ctx context.Context, r *identity.Record) (string, error) {
+	text, err := reader.Readable(ctx, r)
+	return idtext.Shown(text), err
+}
+
 // describe returns the name of each part of an identity, and what a record holds there.
-func (c *Conflicts) describe(ctx context.Context, id *identity.Identity, r *identity.Record) (string, error) {
+func (c *Conflicts) describe(ctx context.Context, id *identity.Identity, r *identity.Record, show showFunc) (string, error) {
 	var texts []string
 	for _, name := range id.Parts() {
 		reader, err := idtext.NewReader([]string{name}, c.Topic, c.Registry)
@@ -56,11 +81,11 @@ func (c *Conflicts) describe(ctx context.Context, id *identity.Identity, r *iden
 		if len(reader.Names()) == 0 { // it is the content, which is shown anyway
 			continue
 		}
-		text, err := reader.Text(ctx, r)
+		text, err := show(reader, ctx, r)
 		if err != nil {
 			return "", err
 		}
-		texts = append(texts, printable.Text(name)+" "+idtext.Shown(text))
+		texts = append(texts, printable.Text(name)+" "+text)
 	}
 	return strings.Join(texts, ", "), nil
 }

@@ -128,5 +128,8 @@ func (w *Writer) idOf(ctx context.Context, e *audit.Entry) (id *string, err erro
 	}
 	record := e.Record()
 	record.Timestamp = e.Timestamp
+	if w.o.CSV {
+		return w.ids.Readable(ctx, &record)
+	}
 	return w.ids.Text(ctx, &record)
 }

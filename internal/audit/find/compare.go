@@ -8,6 +8,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // This file names the parts in which two messages differ.
@@ -47,10 +48,18 @@ func (s *search) describe(ctx context.Context, m *Message, r *identity.Record) e
 		if err != nil {
 			return err
 		}
-		if len(texts.Names()) > 0 {
-			m.Compared[name] = idtext.Shortened(text)
+		if len(texts.Names()) == 0 {
+			continue
 		}
+		m.Compared[name] = idtext.Shortened(text)
+		shown, err := texts.Describe(ctx, r)
+		if err != nil {
+			return err
+		}
+		m.shown = append(m.shown, printable.Text(name)+" "+shown)
 	}
+	slices.Sort(m.shown)
+	m.shown = append(m.shown, "record key "+idtext.DescribeBytes(r.Key))
 	if s.compare.String() != wholeMessage {
 		return nil
 	}

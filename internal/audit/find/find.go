@@ -23,6 +23,7 @@ type search struct {
 	Report
 	job     *restore.Job
 	compare *identity.Identity
+	typed   []string          // a pasted column is still one
 	stories map[string]*Story // by the typed id
 	recent  map[*Story]int    // the committed copies from the job's Since on
 }
@@ -45,6 +46,7 @@ func Search(ctx context.Context, job *restore.Job, command func(ids []string) st
 	if s.Letters != nil {
 		s.Letters.end(job.Letters, job.Now.UnixMilli())
 	}
+	s.splitColumns()
 	s.Found = true
 	for _, story := range s.IDs {
 		if story.Copies > 0 && story.Skipped+s.recent[story] == 0 { // they were read only for the sake of another id
@@ -52,9 +54,16 @@ func Search(ctx context.Context, job *restore.Job, command func(ids []string) st
 		}
 		story.Found = story.Copies+story.Skipped > 0
 		s.Found = s.Found && story.Found
+		story.OriginalDeleted = story.original == restore.Deleted
+		if !story.Found {
+			story.Similar = job.IDs.Similar(story.ID)
+		}
 		if canRestore && story.restores > 0 {
 			story.Restore = command(story.restorable)
 		}
+	}
+	if s.Found {
+		s.Example = nil
 	}
 	if !s.Found && s.WithoutID > 0 && s.WithoutID == s.Topic.Messages {
 		s.Error = fmt.Sprintf("none of the %d messages of %s has %s; correct the rule or --by", s.WithoutID, s.Topic.Name, s.Identity)
@@ -74,13 +83,30 @@ func newSearch(job *restore.Job) (s *search, err error) {
 	}
 	job.By.Compare = cmp.Or(s.Compare, wholeMessage)
 	job.Rule, job.OnlyConflicts = job.By, true
-	job.IDs.Lenient = true
+	s.typed = job.IDs.Typed
+	job.IDs.Loosen()
 	for _, id := range job.IDs.Typed {
 		s.stories[id] = newStory(id)
-		s.IDs = append(s.IDs, s.stories[id])
 	}
 	s.compare, err = identity.Of(job.By.Compare)
 	return s, err
+}
+
+// splitColumns lists the stories. An id of several lines stands for one id on each, unless a message has that very id.
+func (s *search) splitColumns() {
+	isListed := make(map[string]bool)
+	for _, typed := range s.typed {
+		ids := idtext.Lines(typed)
+		if whole := s.stories[typed]; ids == nil || whole.Copies+whole.Skipped > 0 {
+			ids = []string{typed}
+		}
+		for _, id := range ids {
+			if !isListed[id] {
+				isListed[id] = true
+				s.IDs = append(s.IDs, s.stories[id])
+			}
+		}
+	}
 }
 
 func newStory(id string) *Story { return &Story{ID: id, Stored: []*Copy{}, Letters: []*Letter{}} }
@@ -105,12 +131,14 @@ func (s *search) measuring(progress func(*audit.Topic) func(*audit.Batch)) func(
 func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) error {
 	if !id.HasID {
 		s.WithoutID++
+	} else if s.Example == nil {
+		s.Example = new(s.job.IDs.Last())
 	}
 	story := s.stories[id.Typed]
 	if story == nil {
 		return nil
 	}
-	one := &Copy{Message: Message{Place: e.Place(), Time: idtext.Time(e.Timestamp), id: id.Exact}}
+	one := &Copy{Message: Message{Place: e.Place(), Time: idtext.Time(e.Timestamp), id: id.Exact, padded: id.Padded}}
 	switch {
 	case e.Aborted:
 		one.Transaction = "aborted"
@@ -133,6 +161,14 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Verdict) error {
 	story, room := s.stories[l.ID.Typed], maxListed
 	story.Skipped++
+	hasSameID := identityOf(l.Rule) == s.Identity // as its original
+	if hasSameID {
+		story.original = max(story.original, l.Original)
+	}
+	isUncompared := v == restore.Expired || v == restore.Unknown
+	if v == restore.Untraceable || isUncompared && (l.Differs || !hasSameID) {
+		story.Undecided++
+	}
 	if v == restore.Missing {
 		story.restores++
 		if !slices.Contains(story.restorable, l.ID.Exact) {
@@ -147,7 +183,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		story.Unlisted++
 		return nil
 	}
-	one := &Letter{Message: Message{Place: l.At, Time: idtext.Time(l.Time), id: l.ID.Exact}, Marked: l.Differs, Rule: l.Rule}
+	one := &Letter{Message: Message{Place: l.At, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded}, Marked: l.Differs, Rule: l.Rule}
 	if err := s.describe(ctx, &one.Message, &l.Record); err != nil {
 		return err
 	}
@@ -193,14 +229,14 @@ func (l *Letter) judge(v restore.Verdict, by string, first audit.Place, copies [
 		l.Kind = Repeat
 	case exact != nil:
 		l.StoredAt = exact
-	case l.skippedBy() != by, l.Original != nil && len(l.DifferIn) == 0:
+	case identityOf(l.Rule) != by, l.Original != nil && len(l.DifferIn) == 0:
 		// The proxy has used another id or other parts than this search, so an equal copy proves nothing.
 		l.Kind, l.StoredAt = Unknown, nil
 	}
 }
 
-// skippedBy returns the identity in the letter's rule.
-func (l *Letter) skippedBy() string {
-	_, text, _ := strings.Cut(l.Rule, " ")
+// identityOf returns the identity in a letter's rule.
+func identityOf(rule string) string {
+	_, text, _ := strings.Cut(rule, " ")
 	return text
 }

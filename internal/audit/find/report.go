@@ -1,6 +1,10 @@
 package find
 
-import "github.com/oncegate/oncegate/internal/audit"
+import (
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/audit/restore"
+)
 
 // Report is what `oncegate find --json` prints. docs/reference/output.md lists its fields.
 type Report struct {
@@ -16,6 +20,8 @@ type Report struct {
 	WithoutID int64 `json:"without_id"`
 	// Unseen are the parts of Compare that no message with one of the ids has, if there is a letter to compare.
 	Unseen []string `json:"compare_unseen,omitempty"`
+	// Example is any id of the topic, if one of the typed ids was not found.
+	Example *idtext.Spelling `json:"example_id,omitempty"`
 }
 
 // Story is what happened to the messages with one id.
@@ -30,9 +36,15 @@ type Story struct {
 	// Unlisted counts the copies and dead letters beyond maxListed.
 	Unlisted int    `json:"unlisted"`
 	Restore  string `json:"restore"` // the command that puts back the conflicts; may be empty
+	// OriginalDeleted means that a message with the id was stored at an offset that Kafka has since deleted.
+	OriginalDeleted bool `json:"original_deleted"`
+	// Undecided counts the letters that may be messages of their own, but can't be compared with the topic.
+	Undecided int               `json:"undecided"`
+	Similar   []idtext.Spelling `json:"similar_ids,omitempty"` // only if it was not found
 
 	restorable []string // the exact ids for Restore
 	restores   int      // how many messages it puts back
+	original   restore.Deletion
 }
 
 // Message is a stored copy or a dead letter.
@@ -42,8 +54,10 @@ type Message struct {
 	RecordKey *string            `json:"record_key"`
 	Compared  map[string]*string `json:"compared"` // what it holds in each part of compare=
 
-	id      string // exact
-	whole   uint64 // a digest of record key, value and headers
+	shown   []string // the compared parts and the record key, for a person
+	padded  string   // see idtext.Match
+	id      string   // exact
+	whole   uint64   // a digest of record key, value and headers
 	digests digests
 }
 

@@ -2,8 +2,6 @@ package find
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -19,6 +17,9 @@ func (r *Report) String() string {
 	var b strings.Builder
 	for _, story := range r.IDs {
 		r.writeStory(&b, story)
+	}
+	if r.Example != nil {
+		fmt.Fprintf(&b, "For comparison, one %s of %s is %v\n", printable.Text(r.Identity), r.Topic.Name, r.Example)
 	}
 	if len(r.Unseen) > 0 {
 		fmt.Fprintf(&b, "No message with such an id has %s, so no conflict shows there. If the name is wrong, correct compare=.\n", printable.Text(strings.Join(r.Unseen, " or ")))
@@ -61,35 +62,57 @@ func (r *Report) writeStory(b *strings.Builder, s *Story) {
 		fmt.Fprintf(b, "Unless it was sent again with another id, put it back:\n  %s\n", s.Restore)
 	case s.restores > 0 && r.Compare == "":
 		b.WriteString("A repeat with a new time looks the same. To tell them apart, name the parts that must be equal with compare= in the rule, and search again.\n")
-	case !s.Found && strings.ContainsAny(s.ID, ",; "):
-		b.WriteString("If these are several ids, give each its own --id.\n")
+	case !s.Found:
+		b.WriteString(idtext.Doubts(s.ID, s.Similar))
+	case s.original != restore.NotDeleted && s.Undecided > 0:
+		b.WriteString("A conflict is another message than its original, so it may still be missing. Look for it in your consumer's records; docs/troubleshooting.md#old-dead-letters has the steps.\n")
+	case s.original == restore.ProbablyDeleted && s.Copies == 0:
+		b.WriteString("Don't send it again unless your consumer's records show that it never arrived.\n")
+	case s.original == restore.Deleted && s.Copies == 0:
+		b.WriteString("Don't send it again, and don't put a repeat back: a consumer that has read the original would get it twice.\n")
 	}
 	b.WriteString("\n")
 }
 
+// summary returns the first line. People decide by it whether to pay again, so it must not say "0 stored" of a message that
+// has only expired.
 func (s *Story) summary() string {
-	if !s.Found {
+	switch {
+	case len(s.Similar) > 0:
+		return "not found in this spelling, but a similar id is there"
+	case !s.Found:
 		return "not found"
 	}
-	text := fmt.Sprintf("%d stored, %d skipped", s.Copies, s.Skipped)
+	text := fmt.Sprintf("%d skipped", s.Skipped)
+	if s.Copies > 0 || s.original == restore.NotDeleted {
+		text = fmt.Sprintf("%d stored, %s", s.Copies, text)
+	}
+	if s.Undecided > 0 {
+		text += fmt.Sprintf(", of which %d may never have been stored", s.Undecided)
+	}
 	if s.Missing > 0 {
 		text += fmt.Sprintf(", %d missing", s.Missing)
+	}
+	switch s.original {
+	case restore.Deleted:
+		return "the original was stored, and Kafka has since deleted it; " + text
+	case restore.ProbablyDeleted:
+		return "the original was probably stored, and has since been deleted; " + text
 	}
 	return text
 }
 
 func (m *Message) line() string {
-	var texts []string
-	for _, name := range slices.Sorted(maps.Keys(m.Compared)) {
-		texts = append(texts, printable.Text(name)+" "+idtext.Shown(m.Compared[name]))
+	text := idtext.Shown(m.Time) + "  " + strings.Join(m.shown, ", ")
+	if m.padded != "" {
+		text += "; its id is spelt <" + idtext.Shown(&m.padded) + ">"
 	}
-	texts = append(texts, "record key "+idtext.Shown(m.RecordKey))
-	return idtext.Shown(m.Time) + "  " + strings.Join(texts, ", ")
+	return text
 }
 
 // explain returns a judged letter's kind in words. by is the identity of the search.
 func (l *Letter) explain(v restore.Verdict, by string) string {
-	skippedBy := l.skippedBy()
+	skippedBy := identityOf(l.Rule)
 	takenFor := "Oncegate took it for a repeat"
 	if l.Marked {
 		takenFor = "Oncegate took it for a conflict"

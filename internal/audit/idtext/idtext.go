@@ -2,6 +2,7 @@
 package idtext
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"strings"
@@ -20,7 +21,8 @@ type Reader struct {
 	registry *identity.Registry
 	parts    []part
 	reader   identity.Reader
-	values   []string
+	values   []string // of the last record; a field that is neither a string nor a plain number stays encoded
+	readable []string // the same, all decoded
 }
 
 // part is an identity of one part.
@@ -67,7 +69,8 @@ func (r *Reader) Names() (names []string) {
 	return names
 }
 
-// Text returns a record's values, joined by +. It returns nil if one is missing.
+// Text returns a record's values, joined by +. It returns nil if one is missing. It is for the released fields of
+// JSON, which have Oncegate's own encoding for some types. People get Readable.
 func (r *Reader) Text(ctx context.Context, record *identity.Record) (*string, error) {
 	values, err := r.read(ctx, record)
 	if len(values) == 0 {
@@ -76,11 +79,20 @@ func (r *Reader) Text(ctx context.Context, record *identity.Record) (*string, er
 	return new(join(values, asText)), nil
 }
 
+// Readable is like Text, but has each type as its user writes it. A Set accepts both.
+func (r *Reader) Readable(ctx context.Context, record *identity.Record) (*string, error) {
+	values, err := r.read(ctx, record)
+	if len(values) == 0 {
+		return nil, err
+	}
+	return new(join(r.readable, asText)), nil
+}
+
 // read returns a record's values, or none if one is missing. The list is valid until the next call.
 func (r *Reader) read(ctx context.Context, record *identity.Record) ([]string, error) {
 	r.reader.Reset()
 	r.reader.Registry, r.reader.Topic = r.registry, r.topic
-	r.values = r.values[:0]
+	r.values, r.readable = r.values[:0], r.readable[:0]
 	for _, p := range r.parts {
 		if p.kind == identity.KindTimestamp {
 			text := ""
@@ -88,6 +100,7 @@ func (r *Reader) read(ctx context.Context, record *identity.Record) ([]string, e
 				text = *at
 			}
 			r.values = append(r.values, text)
+			r.readable = append(r.readable, text)
 			continue
 		}
 		value, lack, err := r.reader.Read(ctx, p.Identity, record)
@@ -95,7 +108,12 @@ func (r *Reader) read(ctx context.Context, record *identity.Record) ([]string, e
 			return nil, err
 		}
 		for _, one := range fields.Values(p.kind, value) {
-			r.values = append(r.values, string(one))
+			text := string(one)
+			r.values = append(r.values, text)
+			if isEncoded := p.kind.IsField() && bytes.Equal(one, value[4:]); isEncoded {
+				text = identity.ShowID(p.kind, value)
+			}
+			r.readable = append(r.readable, text)
 		}
 	}
 	return r.values, nil
@@ -115,9 +133,13 @@ func asBase64(value string) string {
 	return base64Prefix + base64.StdEncoding.EncodeToString([]byte(value))
 }
 
-func asText(value string) string {
+func isText(value string) bool {
 	isControl := func(c rune) bool { return unicode.IsControl(c) && !strings.ContainsRune("\t\r\n", c) }
-	if !utf8.ValidString(value) || strings.ContainsFunc(value, isControl) || strings.HasPrefix(value, base64Prefix) {
+	return utf8.ValidString(value) && !strings.ContainsFunc(value, isControl)
+}
+
+func asText(value string) string {
+	if !isText(value) || strings.HasPrefix(value, base64Prefix) {
 		return asBase64(value)
 	}
 	return value

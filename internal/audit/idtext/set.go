@@ -14,12 +14,11 @@ import (
 // Set has the ids that a user has typed, and recognises their records. It is not safe for concurrent use.
 type Set struct {
 	Typed []string // each once
-	// Lenient also accepts an id that has quotes or spaces around it, as in a header that holds JSON. To a rule, that is
-	// another id. So it is only for a command that writes nothing.
-	Lenient bool
 
-	reader  *Reader
-	isTyped map[string]bool
+	reader    *Reader
+	isLenient bool
+	isTyped   map[string]bool
+	similar   map[string][]Spelling // by the folded form of each typed id
 }
 
 // NewSet returns an error if no record can have one of the ids.
@@ -32,17 +31,33 @@ func NewSet(typed []string, id *identity.Identity, topic string, registry *ident
 	if len(names) == 0 {
 		return nil, fmt.Errorf("--id: the identity %s is the whole message; name a header or a field with --by", id)
 	}
-	s := &Set{reader: reader, isTyped: make(map[string]bool)}
+	s := &Set{reader: reader, isTyped: make(map[string]bool), similar: make(map[string][]Spelling)}
 	for _, one := range typed {
 		if strings.Count(one, "+") < len(names)-1 {
 			return nil, fmt.Errorf("--id %q: an id has %d parts; join their values by +, in this order: %s", one, len(names), printable.Text(strings.Join(names, ", ")))
 		}
-		if !s.isTyped[one] {
-			s.isTyped[one] = true
-			s.Typed = append(s.Typed, one)
-		}
+		s.add(one)
 	}
 	return s, nil
+}
+
+func (s *Set) add(id string) {
+	if !s.isTyped[id] {
+		s.isTyped[id] = true
+		s.similar[fold(id)] = nil
+		s.Typed = append(s.Typed, id)
+	}
+}
+
+// Loosen adds the Lines of each id. It also makes the set accept an id that has quotes or spaces around it, as in a header
+// that holds JSON. To a rule, these are other ids. So it is only for a command that writes nothing.
+func (s *Set) Loosen() {
+	s.isLenient = true
+	for _, typed := range s.Typed {
+		for _, line := range Lines(typed) {
+			s.add(line)
+		}
+	}
 }
 
 // Match says which of the ids a record has.
@@ -50,6 +65,8 @@ type Match struct {
 	HasID bool   // any id
 	Typed string // empty if its id is not in the set
 	Exact string // the same id, in a form that neither a terminal nor a flag changes
+	// Padded is the id with its quotes or spaces, if it has matched only without them.
+	Padded string
 }
 
 // Match reads a record's id, and looks for it in the set.
@@ -58,19 +75,31 @@ func (s *Set) Match(ctx context.Context, record *identity.Record) (Match, error)
 	if len(values) == 0 {
 		return Match{}, err
 	}
-	spellings := []func(string) string{asText, asExact, asUUID, asUpperUUID, input.Unquote}
-	switch {
-	case !slices.ContainsFunc(values, isUnusual): // all spellings are the same
+	s.noteSimilar()
+	m := s.lookUp(values)
+	if m.Typed == "" && !slices.Equal(values, s.reader.readable) {
+		m = s.lookUp(s.reader.readable)
+	}
+	return m, nil
+}
+
+func (s *Set) lookUp(values []string) Match {
+	spellings := []func(string) string{asText, asExact, asUUID, asUpperUUID}
+	isUsual := !slices.ContainsFunc(values, isUnusual)
+	if isUsual { // all spellings are the same
 		spellings = spellings[:1]
-	case !s.Lenient:
-		spellings = spellings[:4]
 	}
 	for _, spell := range spellings {
 		if text := join(values, spell); s.isTyped[text] {
-			return Match{HasID: true, Typed: text, Exact: join(values, asExact)}, nil
+			return Match{HasID: true, Typed: text, Exact: join(values, asExact)}
 		}
 	}
-	return Match{HasID: true}, nil
+	if s.isLenient && !isUsual {
+		if text := join(values, input.Unquote); s.isTyped[text] {
+			return Match{HasID: true, Typed: text, Exact: join(values, asExact), Padded: join(values, asText)}
+		}
+	}
+	return Match{HasID: true}
 }
 
 func isUnusual(value string) bool {

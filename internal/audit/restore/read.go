@@ -23,6 +23,8 @@ type Letter struct {
 	// Time is its timestamp there. With LogAppendTime, that is when it was skipped. Otherwise it is the message's own.
 	Time int64
 	ID   idtext.Match // if the job has IDs
+
+	Original Deletion // only in Review
 }
 
 // passed counts the messages of the dead-letter topic that a job does not judge.

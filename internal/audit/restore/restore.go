@@ -47,7 +47,7 @@ type Job struct {
 	OnRepeats func(count int)
 	// Show is called at the end for each conflict that is put back. It may be nil.
 	Show func(*Conflict) error
-	// OnTooOld is called for each letter that By leaves out unless IDs names it. It may be nil.
+	// OnTooOld is called for each letter that may be missing, but is too old to tell. It may be nil.
 	OnTooOld func(*Letter) error
 	// OnStored is called for each message that is read from the topic, also if it is not committed. It may be nil.
 	OnStored func(*audit.Entry, idtext.Match) error
@@ -98,7 +98,8 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		}
 		if chosen := c.choose(m); chosen != restored {
 			j.countLeftOut(&current, c, chosen, l, m)
-			if j.OnTooOld != nil && (chosen == tooOld || chosen == untraceable) {
+			isOldConflict := chosen == orphaned && l.Differs && j.deletionOf(c, l, m) != NotDeleted
+			if j.OnTooOld != nil && (isOldConflict || chosen == tooOld || chosen == untraceable) {
 				return j.OnTooOld(l)
 			}
 			return nil
@@ -132,6 +133,10 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	}
 	if j.IDs != nil {
 		done.NoLetter = slices.DeleteFunc(slices.Clone(j.IDs.Typed), func(id string) bool { return hasLetter[id] })
+		done.Similar = make(map[string][]idtext.Spelling)
+		for _, id := range done.NoLetter {
+			done.Similar[id] = j.IDs.Similar(id)
+		}
 	}
 	done.Deleted = j.Letters.Moved()
 	for _, r := range j.Letters.Ranges {
@@ -209,10 +214,4 @@ var ErrNoIDs = errors.New("none of the dead letters has such an id")
 // hasPartition reports whether the topic has a letter's partition.
 func (j *Job) hasPartition(l *Letter) bool {
 	return l.Partition >= 0 && int(l.Partition) < len(j.Topic.Ranges)
-}
-
-// isExpired reports whether a letter names an offset that Kafka has deleted.
-func (j *Job) isExpired(l *Letter) bool {
-	isNamed := l.FirstOffset >= 0 && l.FirstPartition >= 0 && int(l.FirstPartition) < len(j.Topic.Ranges)
-	return isNamed && l.FirstOffset < j.Topic.Ranges[l.FirstPartition].LogStart
 }

@@ -1,5 +1,7 @@
 package restore
 
+import "github.com/oncegate/oncegate/internal/audit/idtext"
+
 // Result counts the messages of the dead-letter topic.
 type Result struct {
 	Restored    int // put back
@@ -23,6 +25,8 @@ type Result struct {
 
 	Unseen   []string // the parts of the rule's compare= that no message has
 	NoLetter []string // those of the job's IDs that no selected letter has
+	// Similar has the ids that the user may have meant by each of NoLetter.
+	Similar map[string][]idtext.Spelling
 }
 
 // letters returns how many letters were selected.

@@ -59,6 +59,7 @@ func (j *Job) Review(ctx context.Context, each func(*Letter, Verdict) error) err
 	}
 	before := c.clone()
 	_, err := j.eachLetter(ctx, c, func(l *Letter, m message) error {
+		l.Original = j.deletionOf(c, l, m)
 		switch {
 		case before.isStored[m.id]:
 			return each(l, Stored)

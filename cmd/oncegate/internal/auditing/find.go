@@ -23,11 +23,14 @@ It shows each stored copy and each dead letter, and how far back it could see. A
 is a repeat or a conflict. For a conflict that the topic lacks, it prints the command that
 puts it back. If an id has a dead letter, the whole topic is read, also with --since.
 
+--id also takes a pasted column, with one id on each line. If an id is not found, it names
+similar ones, such as the same UUID in the other letter case.
+
 It reads the topic's rule from IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE. TLS and the login
 have the same settings as in the proxy.
 
 Exit code 0: each id has a stored copy or a dead letter; 1: an id was not found; 2: it could
-not look everywhere, or no message has an id.
+not look everywhere, --since is in the future, or no message has an id.
 
 `
 
@@ -155,33 +158,9 @@ func (f *findFlags) find(ctx context.Context, stderr io.Writer) (*find.Report, e
 		p = newProgress(stderr, t.Total())
 		return p.read
 	}
-	report, err := find.Search(ctx, job, f.restoreCommand)
+	report, err := find.Search(ctx, job, f.conflictsCommand)
 	if err == nil && lettersErr != nil {
 		report.Error = fmt.Sprintf("the dead letters were not read: %v", lettersErr)
 	}
 	return report, err
-}
-
-// restoreCommand returns the command that puts back the conflicts of some ids. It needs the same environment.
-func (f *findFlags) restoreCommand(ids []string) string {
-	command := "oncegate restore"
-	add := func(flag, value string) {
-		if value != "" {
-			command += " --" + flag + " " + printable.ShellWord(value)
-		}
-	}
-	add("brokers", f.cluster.Brokers)
-	add("command-config", f.cluster.Properties)
-	if f.deadLetter != f.rule.deadLetter {
-		add("dead-letter", f.deadLetter)
-	}
-	add("topic", f.topic)
-	command += " --conflicts"
-	if !f.since.IsZero() { // it must not put back an earlier conflict, which was not shown
-		add("since", f.sinceInUTC())
-	}
-	for _, id := range ids {
-		add("id", id)
-	}
-	return command
 }

@@ -170,6 +170,16 @@ func readTime(text string, now time.Time) (time.Time, error) {
 	return time.Time{}, errors.New("not a time such as 2026-01-31 or 2026-01-31T12:00:00Z, nor a duration such as 24h or 7d")
 }
 
+// refuseFuture returns an error if --since has not come yet, as happens with a local time east of Greenwich. To find
+// nothing then would be a false all-clear.
+func refuseFuture(since, now time.Time) error {
+	if !since.After(now) {
+		return nil
+	}
+	return fmt.Errorf("--since %s UTC is in the future: it is now %s UTC. A time without a zone is in UTC; append your zone, such as +09:00, or write a duration such as 2h",
+		since.UTC().Format(time.DateTime), now.UTC().Format(time.DateTime))
+}
+
 // numberAsTime reads a date without dashes, or seconds or milliseconds since 1970.
 func numberAsTime(text string) (at time.Time, ok bool) {
 	switch n, err := strconv.ParseUint(text, 10, 63); {
@@ -196,7 +206,7 @@ func (f *auditFlags) complete() error {
 	case f.options.Keep < 0 || f.options.Window < 0:
 		return errors.New("--show and --window can't be negative")
 	}
-	return nil
+	return refuseFuture(s.Since, time.Now())
 }
 
 func (f *auditFlags) parseFailOn(failOn string) error {

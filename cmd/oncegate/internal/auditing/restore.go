@@ -23,19 +23,23 @@ const restoreUsage = `oncegate restore puts back messages that a rule has left o
 that the rule names with dead-letter=, and writes them to their own partitions. It reads the
 topic's rule from IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE.
 
-If a sender has given two different messages the same id:
+If a sender has given two different messages the same id, this shows each such conflict beside
+the stored message:
 
   oncegate restore --topic payments --conflicts --dry-run
+
+Unless one was sent again with another id, put it back:
+
   oncegate restore --topic payments --conflicts --id pay-123
 
 A conflict differs from the stored message in a part that the rule names with compare=. Each
-is put back once, and no repeat is. The dry run shows each beside the stored message. Without
---id or --since, all conflicts are put back, also those that were sent again with a new id.
+is put back once, and no repeat is. Without --id or --since, all conflicts are put back, also
+those that were sent again with a new id.
 
-If the rule had a wrong identity, name the right one:
+If the rule had a wrong identity, name the right one, and count the missing messages. If none
+of them was sent again with another id, run it once more without --dry-run.
 
   oncegate restore --dead-letter left-out --topic orders --by json:event_id --dry-run
-  oncegate restore --dead-letter left-out --topic orders --by json:event_id
 
 A message is then put back only if the topic has none with its id. If it is older than the
 window, and its original is gone, it stays out unless --id names it; the dry run lists these.
@@ -61,6 +65,8 @@ type restoreFlags struct {
 	target
 	all, dryRun bool
 	conflicts   bool
+
+	repeats int // of which warnOfRepeats has warned
 }
 
 // Restore puts messages from a dead-letter topic back.
@@ -87,6 +93,7 @@ func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	f.printDoubts(stdout, result)
 	f.printCounts(stdout, result)
+	f.adviseAfterDryRun(stdout, result)
 	if result.IsUnsure() {
 		return restoreUnsure
 	}
@@ -125,7 +132,7 @@ func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
 	case f.topic == f.deadLetter:
 		return nil, errors.New("--topic and --dead-letter name the same topic")
 	case f.by == nil && !f.all && !f.conflicts:
-		return nil, errors.New("--by is missing: the identity of the repaired rule; for different messages with the same id, use --conflicts; if the messages have no id, use --all")
+		return nil, errors.New("--by is missing: the identity of the repaired rule; for different messages with the same id, use --conflicts; if the messages have no id, use --all; begin with --dry-run")
 	case f.ids != nil && f.identity() == nil:
 		return nil, fmt.Errorf("--id with --all needs the rule for %s: set IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE as Oncegate has it", f.topic)
 	}
@@ -178,7 +185,7 @@ func (f *restoreFlags) restore(ctx context.Context, stdout, stderr io.Writer) (n
 	case errors.Is(err, restore.ErrNoIDs) && f.conflicts:
 		err = fmt.Errorf("the rule has the identity %s, but %w, so nothing was put back; correct the rule", f.rule.identity, err)
 	case errors.Is(err, restore.ErrNoIDs):
-		err = fmt.Errorf("--by %s: %w, so nothing was put back; correct it, or use --all", f.by, err)
+		err = fmt.Errorf("--by %s: %w, so nothing was put back; correct it, or try --all --dry-run", f.by, err)
 	}
 	if err != nil || f.dryRun || result.Restored == 0 || !leadsToOncegate(ctx, up) {
 		return result, err
@@ -245,12 +252,15 @@ func (f *restoreFlags) job(ctx context.Context, registry *identity.Registry, std
 		job.By, job.Rule, job.LastValueCounts = nil, nil, false
 		return job, nil
 	}
+	if f.dryRun {
+		job.OnTooOld, err = f.listTooOld(ctx, registry, stdout)
+		if err != nil {
+			return nil, err
+		}
+	}
 	if !f.conflicts {
 		job.OnRepeats = func(count int) { f.warnOfRepeats(stderr, count) }
-		if f.dryRun {
-			job.OnTooOld, err = f.listTooOld(ctx, registry, stdout)
-		}
-		return job, err
+		return job, nil
 	}
 	job.By = job.Rule
 	if f.dryRun {

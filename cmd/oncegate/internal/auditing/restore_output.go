@@ -15,26 +15,19 @@ import (
 // This file has what oncegate restore prints.
 
 func (f *restoreFlags) warnOfRepeats(stderr io.Writer, count int) {
+	f.repeats = count
 	fmt.Fprintf(stderr, "oncegate restore: warning: --by %s puts back %d messages that the rule has found equal to another one. "+
-		"If they are repeats, they are then stored twice. To put back only messages that differ, %s.\n", f.by, count, f.conflictsAdvice())
-}
-
-// conflictsAdvice says how to put back only the conflicts.
-func (f *restoreFlags) conflictsAdvice() string {
-	if f.rule.compares() {
-		return "use --conflicts instead of --by"
-	}
-	return "set IDEMPOTENCY_KEYS to the rule, with compare= and the parts that must be equal, and use --conflicts instead of --by"
+		"If they are repeats, they are then stored twice. To see only the messages that differ, %s.\n", f.by, count, f.conflictsAdvice())
 }
 
 // listTooOld returns a function that prints a letter with the id by which --id can name it.
 func (f *restoreFlags) listTooOld(ctx context.Context, registry *identity.Registry, stdout io.Writer) (func(*restore.Letter) error, error) {
-	ids, err := idtext.NewReader(f.by.Parts(), f.topic, registry)
+	ids, err := idtext.NewReader(f.identity().Parts(), f.topic, registry)
 	if err != nil {
 		return nil, err
 	}
 	return func(l *restore.Letter) error {
-		id, err := ids.Text(ctx, &l.Record)
+		id, err := ids.Readable(ctx, &l.Record)
 		if err != nil {
 			return err
 		}
@@ -42,19 +35,9 @@ func (f *restoreFlags) listTooOld(ctx context.Context, registry *identity.Regist
 		if l.Differs {
 			kind = "conflict"
 		}
-		_, err = fmt.Fprintf(stdout, "too old: %s %s, dead letter %v of %s, taken for a %s\n", f.by, idtext.Shown(id), l.At, idtext.Shown(idtext.Time(l.Time)), kind)
+		_, err = fmt.Fprintf(stdout, "too old: %s %s, dead letter %v of %s, taken for a %s\n", f.identity(), idtext.Shown(id), l.At, idtext.Shown(idtext.Time(l.Time)), kind)
 		return err
 	}, nil
-}
-
-// overrideAdvice says how to put back a letter that can't be judged. With the rule's own identity, --by can't do that while
-// the topic has the id.
-func (f *restoreFlags) overrideAdvice() string {
-	if !f.conflicts && f.ids == nil {
-		return "If you know that one is missing, name it with --id; --dry-run lists them"
-	}
-	return "If you know that one is missing, use --all --id ID --since TIME, with the time that 'oncegate find' shows; " +
-		"try --dry-run first, since that also puts back the later letters of the id"
 }
 
 // printDoubts prints why messages may still be missing.
@@ -68,12 +51,15 @@ func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 		"If their senders have used an id twice, %s. If the rule is wrong, name the right id; 'oncegate audit --topic %s --suggest' looks for one",
 		f.by, f.conflictsAdvice(), f.topic)
 	doubt(int64(r.Orphaned-r.Harmless), "dead letters stay out, since the topic may no longer have their original, or the two can't be compared. "+
-		"The header oncegate-left-out-differs is true in %d of them; compare those yourself. %s. If the rule had another identity then, use --by. To leave old ones aside, add --since", r.Noted, f.overrideAdvice())
+		"The header oncegate-left-out-differs is true in %d of them; those were taken for conflicts, and the others for repeats. "+
+		"If the rule had another identity then, use --by with --dry-run. To leave old ones aside, add --since", r.Noted)
 	doubt(int64(r.TooOld), "dead letters stay out, since they are older than the window, and the topic may no longer have their original. "+
-		"They may be true repeats. %s", f.overrideAdvice())
-	doubt(int64(r.Untraceable), "dead letters stay out, since their partition no longer reaches back to them. An earlier run may have put them back. %s", f.overrideAdvice())
+		"Those that were taken for repeats have been stored before, unless the rule was wrong")
+	doubt(int64(r.Untraceable), "dead letters stay out, since their partition no longer reaches back to them. An earlier run may have put them back")
+	f.adviseOnOldLetters(stdout, r)
 	for _, id := range r.NoLetter {
-		fmt.Fprintf(stdout, "No dead letter%s has the id %s. 'oncegate find' tells whether the topic has it.\n", f.sinceText(), printable.Text(id))
+		fmt.Fprintf(stdout, "No dead letter%s has the id %s. 'oncegate find' tells whether the topic has it.\n", f.sinceText(), idtext.Shown(&id))
+		fmt.Fprint(stdout, idtext.Doubts(id, r.Similar[id]))
 	}
 	if len(r.Unseen) > 0 {
 		which := "No message"

@@ -64,7 +64,7 @@ func (t *target) complete(set *flag.FlagSet) error {
 	case t.topic == "":
 		return errors.New("--topic is missing")
 	}
-	return nil
+	return refuseFuture(t.since, time.Now())
 }
 
 func (t *target) sinceInUTC() string {
