@@ -191,7 +191,7 @@ func isRetriable(err error) bool {
 		return false
 	}
 	code, hasCode := kafkaerr.Code(err)
-	return !hasCode || kafkaerr.IsRetriable(code)
+	return !hasCode || kafkaerr.IsRetriable(code) || kafkaerr.Is(err, sarama.ErrUnknown) // as after a failed read from remote storage
 }
 
 func (t *Topic) tryFetch(ctx context.Context, r Range, at int64, committed bool) (*kmsg.FetchResponseTopicPartition, error) {

@@ -140,6 +140,7 @@ func (w *world) keyConfig(g *gate, again bool, log *zap.Logger) keyed.Config {
 		cfg.Rules[0].Header = idHeader
 	}
 	p.payments.addTo(&cfg.Rules[0])
+	cfg.Rules = w.rulesInTrial(g, cfg.Rules)
 	if change := w.plan.change; change.at > 0 {
 		cfg.Rules = change.from.rules()
 		w.at(change.at, func() {

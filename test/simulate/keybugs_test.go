@@ -74,6 +74,8 @@ func (g bug) command(c *storeConn, command []string) []string {
 		}
 	case g == rivalsIgnored && command[0] == "get" && strings.HasPrefix(command[1], storePrefix+"slot:"):
 		command[1] += "?"
+	case g == rosterLost && command[0] == "get" && strings.HasPrefix(command[1], storePrefix+"roster:"):
+		command[1] += "?"
 	case g == claimExpires && isClaim(command):
 		command[slices.Index(command, "px")+1] = "10"
 	}

@@ -19,6 +19,7 @@ type keysPlan struct {
 	rebuild  bool // IDEMPOTENCY_REBUILD=on
 	forward  bool // IDEMPOTENCY_STORE_DOWN=forward
 	payments paymentRule
+	trial    trialPlan
 }
 
 // keyPlace is where the keys are kept. Each place has its own plans.
@@ -41,6 +42,7 @@ var kinds = map[string]func(seed uint64) plan{
 	"memory-payments": inMemory.payments,
 	"shared-payments": inStore.payments,
 	"filled":          filled,
+	"tried":           tried,
 }
 
 // ids says where an application takes the keys of its records from.
@@ -194,6 +196,9 @@ func (p keysPlan) String() string {
 	}
 	if p.place == inMemory {
 		return fmt.Sprintf("%s in memory, IDEMPOTENCY_REBUILD: %v", s, p.rebuild)
+	}
+	if p.trial.sites > 0 {
+		s += fmt.Sprintf(", with the trial %+v,", p.trial)
 	}
 	return fmt.Sprintf("%s in a store that %d sites share, IDEMPOTENCY_STORE_DOWN=forward: %v, IDEMPOTENCY_REBUILD: %v", s, p.sites, p.forward, p.rebuild)
 }

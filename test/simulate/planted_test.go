@@ -46,6 +46,7 @@ const (
 	notFilled        // it is not
 	bookmarkAhead    // a bookmark reaches the replica before its ids
 	readsUncommitted // an id is learnt from a record above the high watermark
+	rosterLost       // the rules don't learn of each other
 	bugs
 )
 
@@ -81,7 +82,8 @@ var planted = [bugs]struct {
 
 	notFilled:        {"the store is not filled", "filled", "twice", 1},
 	bookmarkAhead:    {"a bookmark is ahead of its ids", "filled", "twice", 4},
-	readsUncommitted: {"an uncommitted record is read", "filled", "lost", 51},
+	readsUncommitted: {"an uncommitted record is read", "filled", "lost", 55},
+	rosterLost:       {"the rules don't know of each other", "tried", "spoiled", 5},
 }
 
 func (g bug) String() string { return planted[g].name }

@@ -21,7 +21,7 @@ import (
 var (
 	seedFlag    = flag.Uint64("seed", 0, "the seed that TestSeed runs; it prints the trace")
 	seedsFlag   = flag.Int("seeds", 0, "how many seeds of each kind TestSeeds and TestDigests run (default 300, with -short or without -run 20); TestControl and TestDeterminism run a tenth of them")
-	keysFlag    = flag.String("keys", "none", "the kind of plan for TestSeed: none, memory, shared, memory-payments, shared-payments or filled")
+	keysFlag    = flag.String("keys", "none", "the kind of plan for TestSeed: none, memory, shared, memory-payments, shared-payments, filled or tried")
 	firstFlag   = flag.Uint64("first", 1, "the first seed")
 	timeFlag    = flag.Duration("for", 9*time.Minute, "time limit of TestSeeds and of TestControl for each kind of plan; they fail if it is too short for all seeds")
 	bugFlag     = flag.String("bug", "none", "the `name` of a planted bug for TestSeed")

@@ -187,6 +187,7 @@ func (w *world) run() {
 	end := w.now() + 15*time.Second
 	w.until(end, func() bool { return len(w.found) > 0 && w.bug == noBug })
 	w.until(limit, func() bool { return len(w.found) > 0 || !w.hasStreams() || w.book.complete() })
+	w.finishTrial()
 	w.over = true
 	w.until(w.now()+time.Minute, func() bool { return !slices.ContainsFunc(w.sites, func(s *site) bool { return s.restarting }) })
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)

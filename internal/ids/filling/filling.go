@@ -14,9 +14,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/sorting"
@@ -31,6 +33,16 @@ type Topic struct {
 	IDsBy records.Identity
 }
 
+// Registry returns the refill.Party.Registry of the topic's rule.
+func (t *Topic) Registry() uint64 {
+	for _, parts := range []string{t.IDsBy.Parts, t.IDsBy.Compare} {
+		if id, err := identity.Of(parts); err == nil && id.NeedsRegistry() {
+			return xxhash.Sum64String(strings.Join(identity.Addresses(t.IDsBy.Registry), " "))
+		}
+	}
+	return 0
+}
+
 // Rules is a set of rules that never changes. Two are compared with ==.
 type Rules interface {
 	// Topic returns nil if a topic has no rule that is filled.
@@ -43,9 +55,15 @@ type Index interface {
 	Bookmarks(ctx context.Context, partitions int) ([]int64, error)
 	// Lacks returns what was passed over on the way to these bookmarks.
 	Lacks(ctx context.Context, partitions int) ([]refill.Lack, error)
-	// Begin sets the bookmarks of the first partitions to their starts.
+	// Attend says that this process's rule fills the topic, and looks again after a pause. The result is about the bookmarks
+	// as Bookmarks has last seen them.
+	Attend(ctx context.Context, pause time.Duration) (refill.Standing, error)
+	// NoteWentBack tells the other Oncegates that the topic has lost records.
+	NoteWentBack(ctx context.Context, at int64) error
+	// Begin sets those bookmarks of the first partitions to their starts that are missing, truncated or due to be read again.
 	Begin(ctx context.Context, starts []refill.Start) error
-	// Add adds a chunk, and then moves the bookmark to its end. It may return ErrMoved or ErrNoRoom.
+	// Add adds a chunk, and then moves the bookmark to its end. It may return ErrMoved, ErrNoRoom or ErrYields.
+	// The bookmark never passes an id that is not added.
 	Add(ctx context.Context, c *refill.Chunk) error
 	// Lead makes this process the topic's reader for a moment, unless there is another. It then returns since when that one
 	// reads, and otherwise 0. While the topic rests, only a caller that is in a hurry becomes its reader.
@@ -74,7 +92,8 @@ type Filler struct {
 	kafka   *Kafka
 	log     *zap.Logger
 	wake    chan struct{}
-	readers queue // see MaxReaders
+	readers queue          // see MaxReaders
+	shown   map[doubt]bool // only Run uses it
 
 	mu     sync.Mutex
 	topics map[[16]byte]*topic
@@ -124,6 +143,7 @@ func (f *Filler) Run(ctx context.Context, kafka *Kafka, log *zap.Logger) {
 			}
 		}
 		f.startTopics(ctx, &running)
+		f.showDoubts()
 		// States also wakes the idle topics if the epoch has changed.
 		if all, listed := f.States(); listed != nil && f.cfg.OnRead != nil {
 			f.cfg.OnRead(listed, all)
@@ -185,6 +205,7 @@ func (f *Filler) meet(name string, id [16]byte) *topic {
 		return nil
 	}
 	t = &topic{Topic: wanted, filler: f, rules: rules, growths: growths, wake: make(chan struct{}, 1), awaited: make(chan struct{})}
+	t.shortfalls = make(map[int32]refill.Shortfall)
 	f.topics[id] = t
 	signal(f.wake)
 	return t

@@ -26,6 +26,8 @@ type fleet struct {
 	fetchTime time.Duration
 	leader    atomic.Int32 // of all topics
 	epoch     atomic.Uint64
+	// edit may change a response. It is set before the first pod starts.
+	edit func(resp kmsg.Response, isOfLeader bool)
 
 	dials, requests, storeCalls atomic.Int64
 }
@@ -108,7 +110,15 @@ func (f *fleet) Ask(req kmsg.Request, _ bool) (kmsg.Response, error) {
 	return f.RoundTrip(context.Background(), nil, req)
 }
 
-func (f *fleet) RoundTrip(ctx context.Context, _ net.Conn, req kmsg.Request) (kmsg.Response, error) {
+func (f *fleet) RoundTrip(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := f.answer(ctx, req)
+	if f.edit != nil {
+		f.edit(resp, conn != nil)
+	}
+	return resp, err
+}
+
+func (f *fleet) answer(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	f.requests.Add(1)
 	time.Sleep(10 * time.Millisecond)
 	switch req := req.(type) {
@@ -156,7 +166,7 @@ type fleetTopic struct {
 
 	mu                 sync.Mutex
 	reader             *Filler // nil while it rests
-	since              int64
+	since, wentBackAt  int64
 	leadEnds, lookEnds time.Time
 }
 
@@ -180,6 +190,17 @@ func (x fleetIndex) Bookmarks(context.Context, int) ([]int64, error) {
 	return []int64{x.bookmark.Load()}, nil
 }
 
+func (x fleetIndex) Attend(context.Context, time.Duration) (refill.Standing, error) {
+	defer x.call()()
+	return refill.Standing{WentBackAt: x.wentBackAt}, nil
+}
+
+func (x fleetIndex) NoteWentBack(_ context.Context, at int64) error {
+	defer x.call()()
+	x.wentBackAt = at
+	return nil
+}
+
 func (x fleetIndex) Lacks(context.Context, int) ([]refill.Lack, error) {
 	defer x.call()()
 	return nil, nil
@@ -187,7 +208,9 @@ func (x fleetIndex) Lacks(context.Context, int) ([]refill.Lack, error) {
 
 func (x fleetIndex) Begin(_ context.Context, starts []refill.Start) error {
 	defer x.call()()
-	x.bookmark.CompareAndSwap(refill.NoBookmark, starts[0].Offset)
+	if starts[0].Replaces(x.bookmark.Load()) {
+		x.bookmark.Store(starts[0].Offset)
+	}
 	return nil
 }
 
@@ -291,9 +314,9 @@ func TestIdleTopics(t *testing.T) {
 		f.requests.Store(0)
 		f.storeCalls.Store(0)
 		time.Sleep(2 * time.Minute)
-		// Each pod asks the store, and one asks Kafka.
+		// Each pod asks the store, and one asks Kafka, and renews the roster.
 		const looks = 20 * 4
-		if requests, calls := f.requests.Load(), f.storeCalls.Load(); requests > 4*looks || calls > (10+3)*looks {
+		if requests, calls := f.requests.Load(), f.storeCalls.Load(); requests > 4*looks || calls > (10+4)*looks {
 			t.Errorf("%d looks have taken %d requests, and %d calls of the store", looks, requests, calls)
 		}
 		expectRead := func(what string, within time.Duration) {

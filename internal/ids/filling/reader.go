@@ -136,7 +136,7 @@ func (r *round) save(ctx context.Context, c *refill.Chunk) error {
 	if err := r.index.Add(ctx, c); err != nil {
 		return err
 	}
-	c.From, c.Marks, c.IDs = c.To, c.LaterMarks(), c.IDs[:0]
+	c.From, c.Marks, c.IDs, c.LacksSchema = c.To, c.LaterMarks(), c.IDs[:0], false
 	if len(c.Marks) > 0 {
 		return r.save(ctx, c)
 	}
@@ -177,9 +177,13 @@ func (t *Topic) recordsOf(ctx context.Context, h *wire.BatchHeader, batch []byte
 		if !isWhole {
 			r.Offset, r.End = -1, h.BaseOffset+int64(h.LastOffsetDelta)+1
 		}
+		r.LacksSchema = t.IDsBy.Compare != "" && r.Sum != 0 // the whole value stands in for the compared parts
 		if h.LogAppendTime() {
 			r.Timestamp = h.MaxTimestamp
 		}
+	}
+	for _, l := range got.Lacking {
+		all[l.Record].LacksSchema = l.Why.IsOfRegistry()
 	}
 	if i := slices.IndexFunc(got.Lacking, isUnreadable); i >= 0 {
 		lack = &got.Lacking[i]
@@ -188,7 +192,7 @@ func (t *Topic) recordsOf(ctx context.Context, h *wire.BatchHeader, batch []byte
 }
 
 func isUnreadable(l records.Lacking) bool {
-	return slices.Contains([]identity.Why{identity.Unreadable, identity.UnknownSchema, identity.TooLarge}, l.Lack.Why)
+	return l.Why == identity.Unreadable || l.Why == identity.TooLarge || l.Why.IsOfRegistry()
 }
 
 // RecordKey returns the digest by which marks name a record key, or 0 for none. A collision only causes a duplicate.

@@ -24,6 +24,8 @@ type round struct {
 	closesGap    bool // otherwise no id is known to be missing, and the round only follows the topic
 
 	partitions []partition
+	standing   refill.Standing
+	hasRead    bool // or it has waited for another reader
 }
 
 // newRound returns the topic's next round, and whether the store can be used.
@@ -65,7 +67,12 @@ func (r *round) lead(ctx context.Context, isInHurry bool) error {
 	if err != nil || since == 0 {
 		return err
 	}
-	r.update(func() { r.gap.Join(r.epoch, since-stoodStill) })
+	r.update(func() {
+		r.gap.Join(r.epoch, since-stoodStill)
+		if !r.closesGap && r.behindSince == 0 && now()-since > refill.MaxWait {
+			r.behindSince = since
+		}
+	})
 	return errOtherReader
 }
 
@@ -76,7 +83,8 @@ func (r *round) isOwnTurn(ctx context.Context) (bool, error) {
 	}
 	err := r.lead(ctx, false)
 	if err == errOtherReader {
-		return false, nil
+		err = r.attend(ctx)
+		return err == nil && r.isInDoubt(), err
 	}
 	return err == nil, err
 }
@@ -92,7 +100,7 @@ func (r *round) sightingPause() int64 {
 // run returns nil if all bookmarks have reached their ends, whoever has moved them. A partition that fails stops no other.
 func (r *round) run(ctx context.Context) error {
 	needsLacks := r.closesGap || now()-r.sightedAt >= r.sightingPause()
-	if !needsLacks && r.failures == 0 && !r.wasBusy {
+	if !needsLacks && r.failures == 0 && !r.wasBusy && !r.isInDoubt() {
 		if isOwn, err := r.isOwnTurn(ctx); !isOwn {
 			return err
 		}
@@ -141,7 +149,10 @@ func (r *round) survey(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	mustBegin := func(p *partition) bool { return refill.MustBegin(bookmarks[p.index], p.end) }
+	if err := r.attend(ctx); err != nil {
+		return err
+	}
+	mustBegin := func(p *partition) bool { return r.standing.MustReread || refill.MustBegin(bookmarks[p.index], p.end) }
 	kafka.findOffsets(ctx, r.Topic, r.partitions, now()-r.Window, mustBegin)
 	for len(r.learners) < len(r.partitions) {
 		l := &refill.Learner{Window: r.Window, ValuesAreOld: r.valuesAreOld, TrustsOrder: !r.filler.isShared()}
@@ -158,6 +169,9 @@ func (r *round) survey(ctx context.Context) (err error) {
 		}
 	}
 	r.update(func() { r.activity.NoteEnds(ends, now()) })
+	if err := r.checkEnds(ctx, bookmarks); err != nil {
+		return err
+	}
 	return r.begin(ctx, bookmarks)
 }
 
@@ -224,7 +238,13 @@ func (r *round) noteBookmarks(bookmarks []int64) (behind []*partition) {
 			behind = append(behind, p)
 		}
 	}
-	r.update(func() { r.left, r.total = left, max(r.total, total) })
+	r.hasRead = r.hasRead || len(behind) > 0
+	r.update(func() {
+		r.left, r.total = left, max(r.total, total)
+		if len(behind) > 0 && !r.closesGap && r.behindSince == 0 {
+			r.behindSince = now()
+		}
+	})
 	return behind
 }
 
@@ -238,7 +258,7 @@ func (r *round) readAll(ctx context.Context, behind []*partition, bookmarks []in
 	for _, p := range behind {
 		reading.Go(func() error {
 			switch err := r.read(ctx, p, bookmarks[p.index]); {
-			case err == errOtherReader, err == ErrMoved, isLasting(err), ctx.Err() != nil:
+			case err == errOtherReader, err == ErrMoved, err == ErrYields, isLasting(err), ctx.Err() != nil:
 				return err
 			case errors.Is(err, kafkalog.ErrNotCommitted) && !r.closesGap: // the next round reads the rest
 				p.end = 0

@@ -56,7 +56,7 @@ func (k *Kafka) Sample(ctx context.Context, t *Topic) (s Sample, err error) {
 			}
 			return t.sample(ctx, log, &learner, &c, max(middle, p.end-sampledRecords), p.end)
 		})
-		if s.IsHidden = kafkalog.IsFinal(err); err != nil && !s.IsHidden {
+		if s.IsHidden = isDenied(err); err != nil && !s.IsHidden {
 			return s, err
 		}
 		s.IDs = append(s.IDs, c.IDs...)

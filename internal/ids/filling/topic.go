@@ -23,6 +23,8 @@ var (
 	ErrMoved = errors.New("the bookmark has moved")
 	// ErrNoRoom says that the store is too full.
 	ErrNoRoom = errors.New("the shared store has no room for more ids")
+	// ErrYields says that a rule which observes must leave the topic to one that is enforced.
+	ErrYields = errors.New("another Oncegate enforces a rule on the topic")
 )
 
 var (
@@ -55,24 +57,28 @@ type topic struct {
 	wake   chan struct{}
 
 	// Filler.mu guards these.
-	rules      Rules // the last under which it was met
-	cancel     context.CancelFunc
-	gap        refill.Gap
-	left       []int64 // the records of each partition that are not read yet
-	total      int64   // the most that were left since the gap has opened
-	lacksUntil int64
-	growths    []refill.Growth // by partition; they outlast a change of the rule
-	isLeftOut  bool
-	isOver     bool
-	activity   pace.Activity
-	awaited    chan struct{} // closed while a write waits for the gap
+	rules       Rules // the last under which it was met
+	cancel      context.CancelFunc
+	gap         refill.Gap
+	left        []int64 // the records of each partition that are not read yet
+	total       int64   // the most that were left since the gap has opened
+	lacksUntil  int64
+	growths     []refill.Growth // by partition; they outlast a change of the rule
+	isLeftOut   bool
+	isOver      bool
+	isSpoiled   bool // see refill.Standing; it lasts until the topic has been read again
+	wentBackAt  int64
+	behindSince int64 // the topic had records then that are not read yet; 0 if its last round was quick
+	activity    pace.Activity
+	awaited     chan struct{} // closed while a write waits for the gap
 	// clock gives the gap its time. It runs only while the topic is read or awaited, so no gap expires in a queue.
 	clock pace.Stopwatch
 
 	// Only its goroutines use these.
 	index        Index
-	learners     []*refill.Learner // by partition
-	sightedAt    int64             // when its lacks were last read
+	learners     []*refill.Learner          // by partition
+	sightedAt    int64                      // when its lacks were last read
+	shortfalls   map[int32]refill.Shortfall // by partition, until they are judged
 	gapClosedAt  int64
 	valuesAreOld bool
 	policyAt     time.Time // when its cleanup.policy was last asked for
@@ -117,6 +123,11 @@ func (t *topic) endRound(r *round, err error) time.Duration {
 	if t.wasBusy { // nothing has failed, so writes still wait
 		return quickPause
 	}
+	if errors.Is(err, ErrYields) {
+		t.update(func() { t.left, t.behindSince = nil, 0 })
+		t.show(notice.ObserverYields, nil)
+		return restPause
+	}
 	if err != nil && err != errLeftOut {
 		return t.fail(r, err)
 	}
@@ -128,7 +139,12 @@ func (t *topic) endRound(r *round, err error) time.Duration {
 		if r.closesGap { // the other Oncegates are about to add their lacks
 			t.activity.Note(now())
 		}
-		isIdle = t.activity.IsIdle(now())
+		isIdle = r.isIdle && t.activity.IsIdle(now()) // only an idle round has announced the long pause
+		t.isSpoiled = r.standing.IsSpoiled && !r.standing.MustReread
+		t.behindSince = 0
+		if !r.closesGap && r.hasRead && time.Since(r.began).Milliseconds() > refill.MaxWait {
+			t.behindSince = r.began.UnixMilli() // all that has come since is still to be read
+		}
 		total = t.total
 		t.left, t.isLeftOut, t.isOver = nil, err == errLeftOut, !t.filler.isShared()
 		if !t.isLeftOut {
@@ -157,9 +173,14 @@ func (t *topic) withGrowth(partition int, f func(*refill.Growth)) {
 	f(&t.growths[partition])
 }
 
-// isLasting reports whether an error stays until somebody acts. It concerns all partitions.
+// isLasting reports whether an error stays until somebody acts. It concerns all partitions. That clients don't retry an error
+// proves nothing: Kafka answers UNKNOWN_SERVER_ERROR if one read from remote storage fails.
 func isLasting(err error) bool {
-	return errors.Is(err, ErrNoRoom) || kafkalog.IsFinal(err) && !errors.Is(err, sarama.ErrOffsetOutOfRange)
+	return errors.Is(err, ErrNoRoom) || isDenied(err)
+}
+
+func isDenied(err error) bool {
+	return errors.Is(err, sarama.ErrTopicAuthorizationFailed) || errors.Is(err, sarama.ErrClusterAuthorizationFailed)
 }
 
 // fail is endRound for a round that has failed.
@@ -168,7 +189,8 @@ func (t *topic) fail(r *round, err error) time.Duration {
 	if t.misses++; err != errGone {
 		t.misses = 0
 	}
-	if t.failures < quickTries && !isLasting(err) {
+	// A policy may be unknown because of any error that is not retriable.
+	if t.failures < quickTries && (!isLasting(err) || err == errNoPolicy) {
 		return quickPause
 	}
 	t.update(func() { t.gap.Stop(r.epoch) })
@@ -185,6 +207,9 @@ func (t *topic) fail(r *round, err error) time.Duration {
 		t.show(notice.ReadingRefused, err)
 	case r.closesGap || t.failures >= quietTries:
 		t.show(notice.RebuildDelayed, err)
+	}
+	if t.shown != nil { // that notice has the reason
+		t.update(func() { t.behindSince = 0 })
 	}
 	if isLasting(err) {
 		return longPause

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -354,6 +355,19 @@ func (r *Registry) request(ctx context.Context, send func(context.Context, *serv
 		}
 	}
 	return fmt.Errorf("%w: %w", ErrRegistry, err)
+}
+
+// Addresses returns the URLs of a registry without their logins, sorted. r may be nil.
+func Addresses(r *Registry) (all []string) {
+	if r == nil {
+		return nil
+	}
+	for _, s := range r.servers {
+		u, _ := url.Parse(s.url) // newServer has parsed it
+		all = append(all, u.Host+u.Path)
+	}
+	slices.Sort(all)
+	return all
 }
 
 // prefer lets the next request begin with server i.

@@ -99,6 +99,27 @@ var (
 		Ends:         CauseIsGone,
 		NeedsEnforce: true,
 	})
+	FillingBehind = aboutIDs.declare(Kind{
+		Text:         "the reading of a topic's ids is more than 20 seconds behind, so a repeat is stored again if its original went past Oncegate, or if the store loses its id",
+		Remedy:       "raise the read quota (consumer_byte_rate) of Oncegate's user above the topic's rate, or give Oncegate and the store more CPU",
+		Level:        NotProtected,
+		Ends:         CauseIsGone,
+		NeedsEnforce: true,
+	})
+	EntriesOfOthers = aboutIDs.declare(Kind{
+		Text:         "an Oncegate with another rule or Schema Registry has read a topic's ids into the store, so conflicts or repeats may go unnoticed here",
+		Remedy:       "finish the rollout, or stop that Oncegate. The topic is read again some 20 seconds after it has gone",
+		Level:        NotProtected,
+		Ends:         CauseIsGone,
+		NeedsEnforce: true,
+	})
+	ObserverYields = aboutIDs.declare(Kind{
+		Text:   "a rule with observe does not fill the store, since another Oncegate enforces a rule with the same identity",
+		Remedy: "nothing. If the rules differ, the topic is read when this one is enforced",
+		Level:  Info,
+		Ends:   CauseIsGone,
+		Logged: AsInfo,
+	})
 	ReadingRefused = aboutIDs.declare(Kind{
 		Text:         "Kafka does not let Oncegate read a topic's ids, so repeats of unknown ones are stored again; give Oncegate's user READ and DESCRIBE_CONFIGS on the topic",
 		Level:        NotProtected,
@@ -111,7 +132,7 @@ var (
 		Level:        NotProtected,
 		Ends:         CauseIsGone,
 		NeedsEnforce: true,
-		Help:         "The reading stops at 80 % of `maxmemory`, and at half of it for a rule with `observe`. `oncegate check kafka` estimates what the ids need",
+		Help:         "A first reading stops at 80 % of `maxmemory`, any later one at 95 %, and that of a rule with `observe` at half of it. `oncegate check kafka` estimates what the ids need",
 	})
 	StoredBatchUnreadable = aboutIDs.declare(Kind{
 		Text:         "a batch in a topic is too large to read, or damaged, so its ids are not known",

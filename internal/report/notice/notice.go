@@ -103,6 +103,7 @@ const (
 	OfDeadLetters Cause = "dead letters"
 	OfAcks0       Cause = "acks=0"
 	OfOldProtocol Cause = "old protocol"
+	OfLostRecords Cause = "lost records"
 	OfLostState   Cause = "ids only in memory"
 	// These are joined only within one rule.
 	OfRepeats    Cause = "repeats"

@@ -75,8 +75,18 @@ var (
 		Remedy:       "follow 'After a disaster' in the manual's runbook: send them again, and then put them back from the dead-letter topic, beginning with 'oncegate restore --topic TOPIC --by IDENTITY --since TIME --dry-run'",
 		Level:        MayBeLost,
 		Ends:         QuietDay,
+		Cause:        OfLostRecords,
 		NeedsEnforce: true,
 		Help:         "The log has gone back, as after an unclean election or a restored disk. Follow [these steps](../runbook.md#after-a-disaster)",
+	})
+	LogIsShorter = aboutRepeats.declare(Kind{
+		Text:         "a topic's log has gone back within the last day, but the ids of its lost messages are still known, so they are skipped when they are sent again",
+		Remedy:       LogWentBack.Remedy,
+		Level:        MayBeLost,
+		Ends:         CauseIsGone, // the store keeps the day, so that a restart neither ends it nor begins it anew
+		Cause:        OfLostRecords,
+		NeedsEnforce: true,
+		Help:         LogWentBack.Help,
 	})
 	RepeatOfDeleted = aboutRepeats.declare(Kind{
 		Text:   "a client sent a message again that Kafka has deleted; its id is still known, so it is acknowledged and not stored",

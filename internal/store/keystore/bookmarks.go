@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -20,8 +21,8 @@ import (
 //
 // Its name is "oncegate:read:{N}:TOPIC:IDENTITY:WINDOW:PARTITION". N is the lowest number that a cluster puts on this master.
 // IDENTITY is a digest of all that the entries depend on, so the topic is read again for another compare= or conflict=.
-// Its value is text: "OFFSET END BEGUN BEFORE UNTIL". END is where the log ended when the bookmark was begun, and BEGUN is that time in
-// nanoseconds. So a bookmark that was lost and begun again is another one. BEFORE and UNTIL are a refill.Lack.
+// Its value is a refill.Bookmark as text: "OFFSET END BEGUN BEFORE UNTIL". The word "again" may follow. Release 0.7.0 drops that
+// word, which only makes a reading stop at 80 % of the memory.
 //
 // "oncegate:reader:TOPIC:IDENTITY:WINDOW" says for a moment who reads the topic: "SINCE PROCESS", or "rest".
 //
@@ -33,6 +34,8 @@ type index struct {
 	topic [16]byte
 	terms refill.Terms
 	name  string // "TOPIC:IDENTITY:WINDOW"
+	party refill.Party
+	begun atomic.Int64 // the earliest BegunAt that Bookmarks has last seen
 }
 
 // IndexOf returns what a store knows of a topic.
@@ -40,22 +43,27 @@ type index struct {
 //go:noinline
 func IndexOf(store *Store, t *filling.Topic) filling.Index {
 	identity := xxhash.Sum64String(fmt.Sprintf("%x %t %s", t.Identity, t.IDsBy.Exact, t.IDsBy.Compare))
-	return &index{store.hidden.(*backend), t.ID, t.Terms, fmt.Sprintf("%x:%x:%d", t.ID, identity, t.Window)}
+	x := &index{backend: store.hidden.(*backend), topic: t.ID, terms: t.Terms, name: fmt.Sprintf("%x:%x:%d", t.ID, identity, t.Window)}
+	x.party = refill.Party{Digests: identity, Window: t.Window, Registry: t.Registry(), Observes: t.Observes}
+	x.begun.Store(math.MaxInt64)
+	return x
 }
 
-type bookmark struct {
-	offset, firstEnd, begun int64
-	lack                    refill.Lack
-}
+const again = " again"
 
-func (b bookmark) String() string {
-	return fmt.Sprint(b.offset, b.firstEnd, b.begun, b.lack.Before, b.lack.Until)
-}
-
-func parseBookmark(value string) (b bookmark) {
-	if _, err := fmt.Sscan(value, &b.offset, &b.firstEnd, &b.begun, &b.lack.Before, &b.lack.Until); err != nil || b.offset < 0 {
-		b.offset = refill.NoBookmark
+func formatBookmark(b refill.Bookmark) string {
+	value := fmt.Sprint(b.Offset, b.FirstEnd, b.Begun, b.Lack.Before, b.Lack.Until)
+	if b.IsAgain {
+		value += again
 	}
+	return value
+}
+
+func parseBookmark(value string) (b refill.Bookmark) {
+	if _, err := fmt.Sscan(value, &b.Offset, &b.FirstEnd, &b.Begun, &b.Lack.Before, &b.Lack.Until); err != nil || b.Offset < 0 {
+		b.Offset = refill.NoBookmark
+	}
+	b.IsAgain = strings.HasSuffix(value, again)
 	return b
 }
 
@@ -132,27 +140,45 @@ func (x *index) eachBookmark(ctx context.Context, partitions int, f func(partiti
 // Bookmarks returns the lowest bookmark of each partition.
 func (x *index) Bookmarks(ctx context.Context, partitions int) ([]int64, error) {
 	all := slices.Repeat([]int64{math.MaxInt64}, partitions)
-	return all, x.eachBookmark(ctx, partitions, func(partition int, _, value string) {
-		all[partition] = min(all[partition], parseBookmark(value).offset)
+	begun := int64(math.MaxInt64)
+	err := x.eachBookmark(ctx, partitions, func(partition int, _, value string) {
+		b := parseBookmark(value)
+		all[partition] = min(all[partition], b.Offset)
+		if b.Offset != refill.NoBookmark {
+			begun = min(begun, b.BegunAt())
+		}
 	})
+	if err == nil {
+		x.begun.Store(begun)
+	}
+	return all, err
 }
 
 // Lacks returns what any master lacks of each partition.
 func (x *index) Lacks(ctx context.Context, partitions int) ([]refill.Lack, error) {
 	all := make([]refill.Lack, partitions)
 	return all, x.eachBookmark(ctx, partitions, func(partition int, _, value string) {
-		all[partition] = all[partition].With(parseBookmark(value).lack)
+		all[partition] = all[partition].With(parseBookmark(value).Lack)
 	})
 }
 
 // Begin keeps a bookmark that another reader has just begun.
 func (x *index) Begin(ctx context.Context, starts []refill.Start) error {
+	roster, err := x.roster(ctx, "")
+	if err != nil {
+		return err
+	}
 	var swaps [][]any
-	err := x.eachBookmark(ctx, len(starts), func(partition int, name, value string) {
-		s := starts[partition]
-		if s.Replaces(parseBookmark(value).offset) {
-			begun := bookmark{s.Offset, s.End, time.Now().UnixNano(), s.Lack}
-			swaps = append(swaps, []any{"eval", swap, 1, name, value, begun.String(), x.bookmarkTTL(), ""})
+	err = x.eachBookmark(ctx, len(starts), func(partition int, name, value string) {
+		old, now := parseBookmark(value), time.Now()
+		damage, isDue := roster.Damage(x.party, old.BegunAt(), now.UnixMilli())
+		if !isDue {
+			damage = refill.NoDamage
+		}
+		// If the party's arrival has the time of a clock that is ahead, it must still count only once.
+		begun := max(now.UnixNano(), time.UnixMilli(roster.Of(x.party).Since).UnixNano())
+		if b := starts[partition].Begin(old, damage, begun); b != old {
+			swaps = append(swaps, []any{"eval", swap, 1, name, value, formatBookmark(b), x.bookmarkTTL(), ""})
 		}
 	})
 	if err != nil {

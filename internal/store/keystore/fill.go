@@ -19,12 +19,17 @@ import (
 
 // share is the part of a chunk that belongs to one master.
 type share struct {
-	ids   []*refill.ID
-	marks update
+	ids     []*refill.ID
+	marks   update
+	hasLeft bool // see refill.Change.IsLeft
 }
 
 func (x *index) Add(ctx context.Context, c *refill.Chunk) error {
 	masters, err := x.masters(ctx)
+	if err != nil {
+		return err
+	}
+	checked, err := x.checkedWindow(ctx)
 	if err != nil {
 		return err
 	}
@@ -41,7 +46,7 @@ func (x *index) Add(ctx context.Context, c *refill.Chunk) error {
 	}
 	var adding errgroup.Group
 	for i, m := range masters {
-		adding.Go(func() error { return x.addTo(ctx, m, c, &shares[i]) })
+		adding.Go(func() error { return x.addTo(ctx, m, c, &shares[i], checked) })
 	}
 	return adding.Wait()
 }
@@ -55,38 +60,69 @@ func (s *backend) masterOf(ctx context.Context, masters []master, name string) i
 	return max(0, slices.IndexFunc(masters, func(m master) bool { return m.Client == owner }))
 }
 
-// addTo gives a master its share of a chunk, and moves its bookmark.
-func (x *index) addTo(ctx context.Context, m master, c *refill.Chunk, sh *share) error {
+// addTo gives a master its share of a chunk, and moves its bookmark. checked is the result of checkedWindow.
+func (x *index) addTo(ctx context.Context, m master, c *refill.Chunk, sh *share, checked int64) error {
 	conn, name := m.Conn(), x.nameOfBookmark(m, int(c.Partition))
 	defer conn.Close()
-	var was, info *redis.StringCmd
-	_, err := x.exec(ctx, conn, func(pipe redis.Pipeliner) { was, info = pipe.Get(ctx, name), pipe.Info(ctx, "memory") })
+	var was, listed, info *redis.StringCmd
+	_, err := x.exec(ctx, conn, func(pipe redis.Pipeliner) {
+		was, listed, info = pipe.Get(ctx, name), pipe.Get(ctx, x.nameOfRoster(m)), pipe.Info(ctx, "memory")
+	})
 	if err != nil && (was.Err() != nil || !isRefusal(err)) { // not every service tells about its memory
 		return err
 	}
 	mark, memory := parseBookmark(was.Val()), memoryOf(parseInfo(info.Val()))
+	roster, now := parseRoster(listed.Val()), time.Now().UnixMilli()
 	switch {
-	case mark.offset < c.From:
+	case mark.Offset < c.From:
 		return filling.ErrMoved
-	case mark.offset >= c.To && c.To > c.From: // only another master has lost these ids
+	case mark.Offset >= c.To && c.To > c.From: // only another master has lost these ids
 		return nil
-	case !x.terms.HasRoom(memory.Used, memory.Limit, filling.MaxReaders*(len(sh.ids)+len(sh.marks.names)), sizing.NearlyFull):
+	case roster.Yields(x.party, now):
+		return filling.ErrYields
+	case !x.terms.HasRoom(memory.Used, memory.Limit, filling.MaxReaders*(len(sh.ids)+len(sh.marks.names)), mark.IsFirstReading(), sizing.NearlyFull):
 		return filling.ErrNoRoom
 	}
-	err = x.addShare(ctx, conn, sh, mark)
+	// Before the entries, in case this process dies; and after them, in case another party has begun meanwhile.
+	if _, err := x.execAll(ctx, conn, x.entering(m, roster, mark, c, sh)); err != nil {
+		return err
+	}
+	author := roster.Author(x.party, checked, now)
+	err = x.addShare(ctx, conn, sh, author, mark.FirstEnd)
 	if isRedirection(err) { // a hash slot is moving. If the master itself was replaced, it will redirect the bookmark, too
-		err = x.addShare(ctx, x.client(), sh, mark)
+		err = x.addShare(ctx, x.client(), sh, author, mark.FirstEnd)
 	}
 	if err != nil {
 		return err
 	}
-	mark.offset = max(mark.offset, c.To)
-	mark.lack = mark.lack.After(c, c.From < mark.firstEnd)
-	found, err := x.execAll(ctx, conn, [][]any{{"eval", swap, 1, name, was.Val(), mark.String(), x.bookmarkTTL(), ""}})
-	if err == nil && found[0] != was.Val() {
+	mark.Offset = max(mark.Offset, c.To)
+	mark.Lack = mark.Lack.After(c, c.From < mark.FirstEnd)
+	move := []any{"eval", swap, 1, name, was.Val(), formatBookmark(mark), x.bookmarkTTL(), ""}
+	found, err := x.execAll(ctx, conn, append(x.entering(m, roster, mark, c, sh), move))
+	if err == nil && found[len(found)-1] != was.Val() {
 		return filling.ErrMoved
 	}
 	return err
+}
+
+// entering returns the command that puts the work on a share on the roster, if one is needed.
+func (x *index) entering(m master, roster refill.Roster, mark refill.Bookmark, c *refill.Chunk, sh *share) [][]any {
+	now := max(time.Now().UnixMilli(), mark.BegunAt()+1) // another clock may have begun it
+	did, isDue := roster.Renewal(x.party, 0, now)
+	if len(sh.ids) > 0 && c.From < mark.FirstEnd {
+		did.Wrote, isDue = now, true
+	}
+	if sh.hasLeft {
+		did.Left, isDue = now, true
+	}
+	if c.LacksSchema {
+		did.Passed, isDue = now, true
+	}
+	if !isDue {
+		return nil
+	}
+	did.Since = 0 // a reader that was slow has not arrived anew
+	return [][]any{x.raising(m, listOf(did))}
 }
 
 // overrule replaces the value ARGV[1]. It also replaces any claim, and sets an id that has been freed meanwhile.
@@ -95,7 +131,7 @@ if not was or was == ARGV[1] or string.find(was, '^[PQ]') then redis.call('SET',
 return ''`
 
 // addShare writes marks and ids. Nearly every id takes one SET: it is new to the store, or its entry is right.
-func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, mark bookmark) error {
+func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, author refill.Author, firstEnd int64) error {
 	sets, now := newSetList(), time.Now().UnixMilli()
 	defer sets.release()
 	_, err := x.exec(ctx, to, func(pipe redis.Pipeliner) {
@@ -105,7 +141,7 @@ func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, mark book
 		text.Grow(len(sh.ids) * (nameLen + storedLen + fineLen))
 		for _, id := range sh.ids {
 			// The options are in capitals, so that a trace shows that this is not a claim.
-			pipe.Process(ctx, sets.set(ctx, text.name(id.Key), text.stored(id.Place), "NX", "GET", "PX", max(1, id.At+x.terms.Window-now)))
+			pipe.Process(ctx, sets.set(ctx, text.name(id.Key), text.stored(id.Place), "NX", "GET", "PX", max(1, id.At+author.Adds-now)))
 		}
 	})
 	if err != nil {
@@ -116,6 +152,7 @@ func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, mark book
 		was := sets.all[n]
 		if was.Err() == redis.Nil {
 			id.Copy = refill.FirstCopy
+			sh.hasLeft = sh.hasLeft || author.Adds < author.Window
 			continue
 		}
 		held, err := parse(was.Val(), x.topic)
@@ -123,8 +160,10 @@ func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, mark book
 			continue
 		}
 		id.Copy = refill.CopyOf(id, &held)
-		if place, until := x.terms.Overrule(id, held, id.Place.Offset < mark.firstEnd, now); until > now {
-			changes = append(changes, []any{"eval", overrule, 1, was.name, was.Val(), stored(place), until - now})
+		change := author.Overrule(id, held, id.Place.Offset < firstEnd)
+		sh.hasLeft = sh.hasLeft || change.IsLeft
+		if change.Until > now {
+			changes = append(changes, []any{"eval", overrule, 1, was.name, was.Val(), stored(change.Place), change.Until - now})
 		}
 	}
 	_, err = x.execAll(ctx, to, changes)

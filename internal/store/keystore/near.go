@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/compared"
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
@@ -67,8 +68,11 @@ func (c *nearCache) lookUp(b *Batch) {
 	defer c.mu.Unlock()
 	now := time.Now().UnixMilli()
 	for i := range b.Records {
-		at, number := c.keys.Newest(b.Records[i].Key)
-		if number != 0 && now < *c.untilOf(number) && *c.isOwnOf(number) {
+		r := &b.Records[i]
+		at, number := c.keys.Newest(r.Key)
+		// After a change of compare=, filling gives the store's entry the new digests.
+		isOutdated := b.IsFilled && compared.CoverageOf(r.Sum, r.Fine).IsOther(compared.CoverageOf(at.Sum, at.Fine))
+		if number != 0 && now < *c.untilOf(number) && *c.isOwnOf(number) && !isOutdated {
 			b.Held[i] = keys.Held{Stored: true, Place: at}
 		}
 	}

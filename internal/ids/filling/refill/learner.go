@@ -14,6 +14,7 @@ type Record struct {
 	Timestamp   int64
 	RecordKey   uint64 // a digest, or 0 if it has none
 	IsTombstone bool
+	LacksSchema bool
 }
 
 // Learner turns the records of one partition into chunks. It must get them in their order.
@@ -32,6 +33,7 @@ type Learner struct {
 
 // Add adds what a record says to a chunk.
 func (l *Learner) Add(c *Chunk, r *Record, now int64) {
+	c.LacksSchema = c.LacksSchema || r.LacksSchema
 	at := l.timeOf(r.Timestamp, now)
 	if r.Timestamp <= now {
 		c.newest = max(c.newest, r.Timestamp)

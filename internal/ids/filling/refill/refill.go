@@ -30,27 +30,6 @@ func (t Terms) FillsSharedStore(idsReturn bool) bool {
 	return t.Window >= minSharedWindow && !(t.Observes && idsReturn)
 }
 
-// NoBookmark is the bookmark of a partition that was never read. Any other says: the ids of all records before this offset
-// are in the store.
-const NoBookmark = -1
-
-// MustBegin reports whether a partition has to be read from the start of its window. end must be newer than the bookmark.
-// It lies before that only if the log was truncated, so that the same offsets will get other records.
-func MustBegin(bookmark, end int64) bool { return bookmark == NoBookmark || bookmark > end }
-
-// Start says where the reading of a partition begins.
-type Start struct {
-	Offset      int64 // −1 if the partition keeps its bookmark
-	End         int64 // of the log
-	IsTruncated bool  // its bookmark lay beyond End. If it does so only now, another reader has moved it
-	Lack        Lack
-}
-
-// Replaces reports whether a bookmark is set to the start.
-func (s Start) Replaces(bookmark int64) bool {
-	return s.Offset >= 0 && (bookmark == NoBookmark || s.IsTruncated && bookmark > s.End)
-}
-
 // Chunk is what was learnt from the records between two offsets of a partition.
 type Chunk struct {
 	Partition int32
@@ -58,6 +37,8 @@ type Chunk struct {
 	IDs       []ID
 	Marks     []replay.Change // the store takes these first: an id without its mark could leave a record key deleted
 	Lack      Lack
+	// LacksSchema says that another Schema Registry may give one of its records an id, or its compared parts.
+	LacksSchema bool
 
 	newest      int64 // the newest timestamp so far that is not in the future
 	backdatedAt int64 // when the last record was stored, at the latest, that gave no id although it follows one of the window
@@ -97,38 +78,19 @@ func IsSamePlace(a, b keys.Place) bool {
 	return a.Partition == b.Partition && (a.Offset == b.Offset || a.Offset < 0 || b.Offset < 0)
 }
 
-// Overrule returns what replaces an entry that a shared store has for a record's id, and until when that lives. until is 0
-// if the entry stays. isEarly says that the record was there before its partition's bookmark, so it may have been stored
-// under a shorter window, or other options.
-//
-// Oncegate may not ask how long an entry lives. So it writes one again only if it may end too early.
-func (t Terms) Overrule(id *ID, held keys.Held, isEarly bool, now int64) (place keys.Place, until int64) {
-	isOwn := IsSamePlace(held.Place, id.Place)
-	follows := held.Place.Partition == id.Place.Partition && held.Place.Offset < id.Place.Offset
-	switch {
-	case !held.Stored: // the claim's own message may be stored, too, and its outcome will no longer find the claim
-		return id.Place, max(held.At, id.At) + t.Window
-	case isOwn && !isEarly:
-		return held.Place, 0
-	case isOwn && held.Place.Offset >= 0 && id.Place.Offset >= 0: // its digests may be those of another compare=
-		return id.Place, id.At + t.Window
-	case !isOwn && !t.EndsOnTime: // no copy is newer than now
-		return held.Place, now + t.Window
-	case isOwn, follows, !isEarly:
-		return held.Place, id.At + t.Window
-	}
-	return held.Place, 0 // the entry may be that of a newer copy
-}
-
 // bytesPerID is more than an id takes in any store.
 const bytesPerID = 200
 
-// HasRoom reports whether a server may get so many more ids. A full one would stop all writes, so filling stops where Oncegate
-// warns. A rule that only observes leaves more room for those that enforce. limit is 0 if it is not known.
-func (t Terms) HasRoom(used, limit int64, ids int, nearlyFull float64) bool {
-	share := nearlyFull
-	if t.Observes {
+// HasRoom reports whether a server may get so many more ids. A full one would stop all writes, so a first reading stops where
+// Oncegate warns. Any later one goes further, since the store has nearly all of its ids already. A rule that only observes adds
+// each id itself, and leaves more room for those that enforce. limit is 0 if it is not known.
+func (t Terms) HasRoom(used, limit int64, ids int, isFirstReading bool, nearlyFull float64) bool {
+	share := 0.95
+	switch {
+	case t.Observes:
 		share = 0.5
+	case isFirstReading:
+		share = nearlyFull
 	}
 	return limit <= 0 || ids == 0 || float64(used+int64(ids)*bytesPerID) <= share*float64(limit)
 }

@@ -6,40 +6,6 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-func TestWhatARecordDoesToItsEntry(t *testing.T) {
-	const now, window = 1000, 500
-	id := &ID{Place: keys.Place{Partition: 1, Offset: 7, Sum: 1}, At: 900}
-	storedAt := func(partition int32, offset int64) keys.Held {
-		return keys.Held{Stored: true, Place: keys.Place{Partition: partition, Offset: offset, Sum: 2}}
-	}
-	for name, c := range map[string]struct {
-		held                keys.Held
-		isEarly, endsOnTime bool
-		isRenewed           bool // it gets the record's digests
-		until               int64
-	}{
-		"a newer claim lives for its own window":        {held: keys.Held{At: 950}, until: 1450},
-		"an older claim lives for the record's":         {held: keys.Held{At: 100}, until: 1400},
-		"its own entry stays":                           {held: storedAt(1, 7)},
-		"also without an offset":                        {held: storedAt(1, -1)},
-		"unless it may have a shorter window":           {held: storedAt(1, 7), isEarly: true, isRenewed: true, until: 1400},
-		"only the very same record renews digests":      {held: storedAt(1, -1), isEarly: true, until: 1400},
-		"another copy may be as new as now":             {held: storedAt(0, 3), isEarly: true, until: 1500},
-		"a window that ends on time is not lengthened":  {held: storedAt(0, 3), isEarly: true, endsOnTime: true},
-		"but by a copy that lies behind the stored one": {held: storedAt(1, 3), isEarly: true, endsOnTime: true, until: 1400},
-		"or that has just come":                         {held: storedAt(0, 3), endsOnTime: true, until: 1400},
-	} {
-		place, until := Terms{Window: window, EndsOnTime: c.endsOnTime}.Overrule(id, c.held, c.isEarly, now)
-		want := id.Place
-		if c.held.Stored && !c.isRenewed {
-			want = c.held.Place
-		}
-		if until != c.until || place != want {
-			t.Errorf("%s: got %+v until %d", name, place, until)
-		}
-	}
-}
-
 func TestWhenWritesWait(t *testing.T) {
 	var g Gap
 	expect := func(what string, now int64, want bool) {
@@ -69,10 +35,13 @@ func TestWhenWritesWait(t *testing.T) {
 
 func TestRoom(t *testing.T) {
 	enforced, observed := Terms{}, Terms{Observes: true}
-	if !enforced.HasRoom(7000, 10_000, 5, 0.8) || enforced.HasRoom(7000, 10_000, 6, 0.8) || !enforced.HasRoom(7000, 0, 6, 0.8) {
+	if !enforced.HasRoom(7000, 10_000, 5, true, 0.8) || enforced.HasRoom(7000, 10_000, 6, true, 0.8) || !enforced.HasRoom(7000, 0, 6, true, 0.8) {
 		t.Error("an enforced rule does not stop at 80 % of a limit")
 	}
-	if !observed.HasRoom(4000, 10_000, 5, 0.8) || observed.HasRoom(4000, 10_000, 6, 0.8) {
+	if !enforced.HasRoom(8500, 10_000, 5, false, 0.8) || enforced.HasRoom(8500, 10_000, 6, false, 0.8) || observed.HasRoom(4000, 10_000, 6, false, 0.8) {
+		t.Error("following must go on to 95 %, but only under enforce")
+	}
+	if !observed.HasRoom(4000, 10_000, 5, true, 0.8) || observed.HasRoom(4000, 10_000, 6, true, 0.8) {
 		t.Error("a rule that observes does not stop at half")
 	}
 }

@@ -68,6 +68,9 @@ func (x *memoryIndex) Add(_ context.Context, c *refill.Chunk) error {
 	k, t := x.k, x.topic
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if x.bookmarks[c.Partition] < c.From {
+		return filling.ErrMoved
+	}
 	kb := &Batch{Origin: Origin{Topic: t.Name, TopicID: t.ID, Rule: &Rule{Window: time.Duration(t.Window) * time.Millisecond}}}
 	kb.Producer.ID, kb.Identity.Partition = -1, c.Partition
 	k.store.registerTopic(t.ID, kb)
@@ -88,7 +91,7 @@ func (x *memoryIndex) Add(_ context.Context, c *refill.Chunk) error {
 	if k.usesJournal() {
 		k.journal.Learnt(t.ID, added)
 	}
-	x.bookmarks[c.Partition] = c.To
+	x.bookmarks[c.Partition] = max(x.bookmarks[c.Partition], c.To)
 	return nil
 }
 
@@ -101,6 +104,12 @@ func (k *Keys) heldInMemory(key keys.Key) *keys.Held {
 }
 
 // Nobody else reads for this memory.
+
+func (x *memoryIndex) Attend(context.Context, time.Duration) (refill.Standing, error) {
+	return refill.Standing{}, nil
+}
+
+func (x *memoryIndex) NoteWentBack(context.Context, int64) error { return nil }
 
 func (x *memoryIndex) Lead(context.Context, int64, bool) (int64, error)      { return 0, nil }
 func (x *memoryIndex) TakeLook(context.Context, time.Duration) (bool, error) { return true, nil }

@@ -1,0 +1,143 @@
+package refill
+
+import "slices"
+
+// Rules with one identity share the entries of a topic's ids, but an entry has the digests and the lifetime of whoever has
+// written it. So a bookmark holds only while its entries do. The store keeps a roster of who fills the topic, and this file
+// decides from that when the topic is read again.
+//
+// A rule that arrives reads at once, and gives the entries its own terms. The rule that was there waits until the other has gone.
+// So two rules side by side don't take turns, and the one that remains has the last word.
+
+// Party is all Oncegates that fill a topic in the same way. Those with the same Digests and Window share their bookmarks.
+type Party struct {
+	Digests  uint64 // stands for compare= and conflict=
+	Window   int64
+	Registry uint64 // stands for SCHEMA_REGISTRY_URL; 0 if the rule needs none
+	Observes bool
+}
+
+func (p Party) hasTermsOf(other Party) bool {
+	return p.Digests == other.Digests && p.Window == other.Window
+}
+
+// Member is what a party has done. Each time only grows, and is 0 for never.
+type Member struct {
+	Party
+	Since  int64 // when it has last arrived
+	Until  int64 // it counts as present until then
+	Wrote  int64 // when it has last written the entries of early records
+	Left   int64 // when, as an observer, it has left an entry that it would have changed under enforce
+	Passed int64 // when it has passed over a record that its registry can't explain
+}
+
+// Roster is about one topic and identity.
+type Roster struct {
+	Members    []Member
+	WentBackAt int64 // when the log of a partition was last found to be shorter than its bookmark
+}
+
+// Of returns what a party has done.
+func (r Roster) Of(p Party) Member {
+	if i := slices.IndexFunc(r.Members, func(m Member) bool { return m.Party == p }); i >= 0 {
+		return r.Members[i]
+	}
+	return Member{Party: p}
+}
+
+// Presence is how long a party counts as present beyond its next look at the topic. It outlasts a slow Fetch.
+const Presence = 15_000
+
+// Renewal returns the times that a party must raise, if it looks again after a pause. One of its Oncegates is enough for that.
+func (r Roster) Renewal(p Party, pause, now int64) (m Member, isDue bool) {
+	until := r.Of(p).Until
+	m = Member{Party: p, Until: now + pause + Presence}
+	if until < now {
+		m.Since = now
+	}
+	return m, until < m.Until-Presence/5 && !r.Yields(p, now)
+}
+
+// Yields reports whether an observer leaves the topic to those who enforce. An id that it adds would be checked under their
+// rule, with its own digests and window. And with their bookmarks, it would pass the entries that they have to change.
+func (r Roster) Yields(p Party, now int64) bool {
+	return p.Observes && slices.ContainsFunc(r.Members, func(m Member) bool {
+		return !m.Observes && m.Until >= now && (!m.hasTermsOf(p) || r.Of(p).Left > 0)
+	})
+}
+
+// HasCompany reports whether another party is present.
+func (r Roster) HasCompany(p Party, now int64) bool {
+	return slices.ContainsFunc(r.Members, func(m Member) bool { return m.Party != p && m.Until >= now })
+}
+
+// Damage says which of the entries before a bookmark may not be as its party would have written them.
+type Damage uint8
+
+// The values of Damage.
+const (
+	NoDamage   Damage = iota
+	SinceBegun        // those of the records that have come since the bookmark was begun
+	Anywhere
+)
+
+// Damage returns what the others have done since a party's bookmark was begun, and whether it must read again now.
+func (r Roster) Damage(p Party, begun, now int64) (d Damage, isDue bool) {
+	goesOn := false
+	for _, m := range r.Members {
+		one := m.damage(p, begun)
+		d = max(d, one)
+		goesOn = goesOn || one != NoDamage && m.Until >= now
+	}
+	return d, d != NoDamage && (!goesOn || r.Of(p).Since > begun)
+}
+
+func (m Member) damage(to Party, begun int64) Damage {
+	switch isRival := !m.hasTermsOf(to); {
+	case !isRival && m.Registry != to.Registry && m.Passed > begun:
+		return Anywhere
+	case to.Observes: // it could not mend the rest
+		return NoDamage
+	case !isRival && m.Left > begun, isRival && m.Wrote > begun:
+		return Anywhere
+	case isRival && m.Until > begun:
+		return SinceBegun
+	}
+	return NoDamage
+}
+
+// Standing is what the roster means for a party.
+type Standing struct {
+	Yields     bool
+	HasCompany bool
+	IsSpoiled  bool // any of its entries may be wrong
+	MustReread bool
+	WentBackAt int64
+}
+
+// Standing takes the time at which the party's oldest bookmark was begun.
+func (r Roster) Standing(p Party, begun, now int64) Standing {
+	damage, isDue := r.Damage(p, begun, now)
+	return Standing{Yields: r.Yields(p, now), HasCompany: r.HasCompany(p, now), IsSpoiled: damage == Anywhere, MustReread: isDue, WentBackAt: r.WentBackAt}
+}
+
+// Author returns how a party may write entries now. checked is the window of the last rule that has checked the topic's
+// writes, or 0. That rule is on no roster if it does not fill.
+func (r Roster) Author(p Party, checked, now int64) Author {
+	a := Author{Window: p.Window, Adds: p.Window, Renews: p.Window, Observes: p.Observes}
+	hasOtherWindow := checked != 0 && checked != p.Window
+	for _, m := range r.Members {
+		hasOtherWindow = hasOtherWindow || m.Window != p.Window
+		if m.Observes || m.Until < now {
+			continue
+		}
+		a.Renews = max(a.Renews, m.Window)
+		a.HasRival = a.HasRival || !m.hasTermsOf(p)
+		a.OwnsClaims = a.OwnsClaims || m.hasTermsOf(p)
+	}
+	a.OwnsWindows = !hasOtherWindow && (a.OwnsClaims || checked != 0)
+	if p.Observes && checked != 0 { // an id that has ended under that rule must not come back
+		a.Adds = min(a.Adds, checked)
+	}
+	return a
+}

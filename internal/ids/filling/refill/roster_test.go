@@ -1,0 +1,65 @@
+package refill
+
+import "testing"
+
+var (
+	ours          = Party{Digests: 1, Window: 500}
+	rival         = Party{Digests: 2, Window: 900}
+	ourObserver   = Party{Digests: 1, Window: 500, Observes: true}
+	otherRegistry = Party{Digests: 1, Window: 500, Registry: 1}
+)
+
+func TestWhenATopicIsReadAgain(t *testing.T) {
+	const begun, now = 100, 200
+	for name, c := range map[string]struct {
+		other   Member
+		arrived int64
+		damage  Damage
+		isDue   bool
+	}{
+		"a rival had gone before":             {other: Member{Party: rival, Wrote: 50, Until: 90}},
+		"it has stored messages since":        {other: Member{Party: rival, Wrote: 50, Until: 150}, damage: SinceBegun, isDue: true},
+		"it has read the topic since":         {other: Member{Party: rival, Wrote: 120, Until: 150}, damage: Anywhere, isDue: true},
+		"it is still there":                   {other: Member{Party: rival, Wrote: 120, Until: 250}, damage: Anywhere},
+		"but we have just come back":          {other: Member{Party: rival, Wrote: 120, Until: 250}, arrived: now, damage: Anywhere, isDue: true},
+		"our observer has filled":             {other: Member{Party: ourObserver, Wrote: 120, Until: 150}, arrived: now},
+		"it has left entries":                 {other: Member{Party: ourObserver, Left: 120, Until: 250}, arrived: now, damage: Anywhere, isDue: true},
+		"another registry knew each schema":   {other: Member{Party: otherRegistry, Wrote: 120, Until: 150}},
+		"it lacked one":                       {other: Member{Party: otherRegistry, Passed: 120, Until: 150}, damage: Anywhere, isDue: true},
+		"our own would lack the schema again": {other: Member{Party: ourObserver, Passed: 120, Until: 150}},
+	} {
+		r := Roster{Members: []Member{c.other, {Party: ours, Since: c.arrived, Until: now + Presence, Wrote: now}}}
+		if damage, isDue := r.Damage(ours, begun, now); damage != c.damage || isDue != c.isDue {
+			t.Errorf("%s: the damage is %d; due: %v", name, damage, isDue)
+		}
+	}
+}
+
+func TestWhoMayWrite(t *testing.T) {
+	beside := func(all ...Member) Roster { return Roster{Members: all} }
+	withRival, withOurs := beside(Member{Party: rival, Until: 100}), beside(Member{Party: ours, Until: 100})
+	if !withRival.Yields(ourObserver, 100) || withRival.Yields(ourObserver, 101) || withRival.Yields(ours, 100) || withOurs.Yields(ourObserver, 100) {
+		t.Error("only an observer must yield, and only to other terms that are present")
+	}
+	if !beside(withOurs.Members[0], Member{Party: ourObserver, Left: 1}).Yields(ourObserver, 100) {
+		t.Error("an observer that leaves entries goes on moving the bookmarks")
+	}
+	if a := withRival.Author(ours, 0, 100); a.Renews != rival.Window || a.Adds != ours.Window {
+		t.Errorf("beside a longer window: %+v", a)
+	}
+	if a := beside().Author(ourObserver, 40, 100); a.Adds != 40 || a.OwnsWindows || a.OwnsClaims {
+		t.Errorf("an observer beside a shorter window that does not fill: %+v", a)
+	}
+}
+
+func TestWhereATopicIsReadAgain(t *testing.T) {
+	old, start := Bookmark{Offset: 90, FirstEnd: 70}, Start{Offset: 10, End: 95}
+	for damage, want := range map[Damage]int64{NoDamage: 90, SinceBegun: 70, Anywhere: 10} {
+		if b := start.Begin(old, damage, 1); b.Offset != want || b.IsFirstReading() {
+			t.Errorf("damage %d: got %+v", damage, b)
+		}
+	}
+	if b := start.Begin(Bookmark{Offset: 30, FirstEnd: 70}, SinceBegun, 1); b.Offset != 30 || !b.IsFirstReading() {
+		t.Errorf("during the first reading: got %+v", b)
+	}
+}

@@ -1,0 +1,108 @@
+package filling
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+	"github.com/oncegate/oncegate/internal/report/notice"
+)
+
+// This file finds out whether the store is wrong although no reading fails, and says so.
+
+// attend keeps this process's party on the topic's roster, and learns what the others have done.
+func (r *round) attend(ctx context.Context) (err error) {
+	pause := restPause
+	if r.isIdle { // the process that has the next look may die
+		pause = 2 * idlePause
+	}
+	if r.standing, err = r.index.Attend(ctx, pause); err != nil {
+		return err
+	}
+	r.update(func() {
+		if r.standing.HasCompany { // it must soon be noticed when one of them goes
+			r.activity.Note(now())
+		}
+		// A reading that closes a gap shows its own progress.
+		r.isSpoiled = r.isSpoiled || r.standing.IsSpoiled && !(r.closesGap && r.standing.MustReread)
+		r.wentBackAt = max(r.wentBackAt, r.standing.WentBackAt)
+	})
+	if r.standing.Yields {
+		return ErrYields
+	}
+	return nil
+}
+
+// isInDoubt reports whether this process must look at the topic itself, whoever follows it.
+func (r *round) isInDoubt() (is bool) {
+	r.update(func() { is = r.isSpoiled || r.behindSince != 0 })
+	return is || r.standing.MustReread || len(r.shortfalls) > 0
+}
+
+// checkEnds notices a log that has gone back. Its lost ids stay in the store: a replay may be waiting already, and would come
+// before any repair.
+func (r *round) checkEnds(ctx context.Context, bookmarks []int64) error {
+	for _, p := range r.partitions {
+		earlier, isSuspect := r.shortfalls[p.index]
+		switch isDecided, isLoss := earlier.Judge(p.leader, p.end, now()); {
+		case p.err != nil:
+		case !isSuspect && bookmarks[p.index] > p.end:
+			r.shortfalls[p.index] = refill.Shortfall{Leader: p.leader, Bookmark: bookmarks[p.index], At: now()}
+		case isSuspect && isDecided && !isLoss:
+			delete(r.shortfalls, p.index)
+		case isSuspect && isDecided:
+			r.update(func() { r.wentBackAt = now() })
+			if err := r.index.NoteWentBack(ctx, now()); err != nil {
+				return err
+			}
+			delete(r.shortfalls, p.index)
+		}
+	}
+	return nil
+}
+
+// lossShownFor is how long a log that has gone back is shown.
+const lossShownFor = 24 * time.Hour
+
+// doubt is a notice about a topic.
+type doubt struct {
+	topic string
+	kind  *notice.Kind
+}
+
+// doubts returns the notices that hold now.
+func (f *Filler) doubts() map[doubt]bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	all := make(map[doubt]bool)
+	for _, t := range f.topics {
+		if t.isSpoiled {
+			all[doubt{t.Name, notice.EntriesOfOthers}] = true
+		}
+		if t.behindSince != 0 && now()-t.behindSince > refill.MaxWait {
+			all[doubt{t.Name, notice.FillingBehind}] = true
+		}
+		if now()-t.wentBackAt < lossShownFor.Milliseconds() {
+			all[doubt{t.Name, notice.LogIsShorter}] = true
+		}
+	}
+	return all
+}
+
+// showDoubts logs what has changed. A topic's own goroutine can't, since a quota may hold it in a Fetch.
+func (f *Filler) showDoubts() {
+	all := f.doubts()
+	for d := range all {
+		if !f.shown[d] {
+			d.kind.Log(f.log, zap.String("topic", d.topic), zap.String("remedy", d.kind.Remedy))
+		}
+	}
+	for d := range f.shown {
+		if !all[d] {
+			f.log.Info("a warning about a topic's ids no longer holds", zap.String("topic", d.topic), zap.String("warning", d.kind.Text), d.kind.Ended())
+		}
+	}
+	f.shown = all
+}

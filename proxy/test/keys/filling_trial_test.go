@@ -1,0 +1,146 @@
+package keys_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	goredis "github.com/redis/go-redis/v9"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tier"
+)
+
+var byAmount = keyed.Rule{Parts: "json:id", Compare: "json:amount", RejectConflicts: true}
+
+const allRead = "all ids of a topic's window are known"
+
+func clientOf(t *testing.T, server *redis.Server) *goredis.Client {
+	store := goredis.NewClient(&goredis.Options{Addr: server.Addr})
+	t.Cleanup(func() { store.Close() })
+	return store
+}
+
+// onlyEntry waits for the store's only id to be settled. It returns its value, and how long it lives.
+func onlyEntry(t *testing.T, store *goredis.Client) (value string, life time.Duration) {
+	t.Helper()
+	Eventually(t, "the id is stored", func() bool {
+		for _, name := range store.Keys(t.Context(), "oncegate:"+strings.Repeat("?", 16)).Val() {
+			value, life = store.Get(t.Context(), name).Val(), store.TTL(t.Context(), name).Val()
+		}
+		return strings.HasPrefix(value, "S") || strings.HasPrefix(value, "T")
+	})
+	return value, life
+}
+
+// The enforced rule is on the roster only if it fills.
+func TestFillingUnderObserveChangesNoEntryOfOthers(t *testing.T) {
+	t.Parallel()
+	for isFilled, end := range map[bool]string{true: notice.ObserverYields.Text, false: allRead} {
+		server := redis.Start(t)
+		first := NewRig(t, Sharing(t, server), Ruled(byAmount), func(c *proxy.Config) { c.Keys.Rebuild = isFilled })
+		pay(first, t, "a11")
+		before, _ := onlyEntry(t, clientOf(t, server))
+		trial := keyed.Rule{Parts: "json:id", Compare: "json:at", RejectConflicts: true, Window: week, Observe: true}
+		podOn(t, first.Broker, Sharing(t, server), filling, Ruled(trial)).Logged(t, end)
+		if after, life := onlyEntry(t, clientOf(t, server)); after != before || life > time.Hour {
+			t.Errorf("the entry %q has become %q for %v", before, after, life)
+		}
+		trial.Observe = false
+		r := podOn(t, first.Broker, Sharing(t, server), filling, Ruled(trial))
+		Expect(t, "once it is enforced", []int16{pay(r, t, "a21"), pay(r, t, "a12")}, []int16{0, wire.InvalidRecord})
+	}
+}
+
+func TestFillingMendsWhatARivalHasWritten_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	t.Parallel()
+	before, server := NewRig(t), redis.Start(t)
+	pay(before, t, "a11")
+	r := podOn(t, before.Broker, Sharing(t, server), filling, Ruled(byAmount), func(c *proxy.Config) { c.Keys.Rules[0].Window = week })
+	awaitWhole(t, r)
+	own, _ := onlyEntry(t, clientOf(t, server))
+	rival := podOn(t, before.Broker, Sharing(t, server), filling, Ruled(keyed.Rule{Parts: "json:id"}))
+	awaitWhole(t, rival)
+	r.Logged(t, notice.EntriesOfOthers.Text)
+	if value, life := onlyEntry(t, clientOf(t, server)); value == own || life < week/2 {
+		t.Errorf("beside the rival, the entry is %q for %v", value, life)
+	}
+	rival.Shutdown(t.Context())
+	r.Logged(t, "no longer holds")
+	Expect(t, "a conflict", pay(r, t, "a21"), wire.InvalidRecord)
+}
+
+// The process has its own copy of the entry, with the earlier digests.
+func TestFillingAfterAChangeOfCompareWithoutARestart(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	r := NewRig(t, Sharing(t, server), filling, Ruled(keyed.Rule{Parts: "json:id"}))
+	pay(r, t, "a11")
+	onlyEntry(t, clientOf(t, server))
+	rule := *r.RuleStates()[0].Rule
+	rule.Compare, rule.RejectConflicts = byAmount.Compare, true
+	r.SetKeyRules([]keyed.Rule{rule})
+	Expect(t, "a conflict", pay(r, t, "a21"), wire.InvalidRecord)
+}
+
+func TestFillingLetsNoCopyLengthenOrShortenAWindow(t *testing.T) {
+	t.Parallel()
+	before, server := NewRig(t), redis.Start(t)
+	for _, age := range []time.Duration{30 * time.Minute, 50 * time.Minute} {
+		stored(t, before, Plain(0, "a", time.Now().Add(-age).UnixMilli()))
+	}
+	awaitWhole(t, podOn(t, before.Broker, Sharing(t, server), filling, Ruled(keyed.Rule{By: records.ByParts, Parts: "content"})))
+	_, life := onlyEntry(t, clientOf(t, server))
+	Expect(t, "its life", life.Round(10*time.Minute), 30*time.Minute)
+}
+
+func TestFillingReadsAgainWithTheRightRegistry(t *testing.T) {
+	t.Parallel()
+	empty := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"error_code":40403,"message":"Schema not found"}`, http.StatusNotFound)
+	}))
+	t.Cleanup(empty.Close)
+	before, store := NewRig(t), Sharing(t, redis.Start(t))
+	payment := []byte("\x00\x00\x00\x00\x01\x02a")
+	before.SendBatch(t, &kgo.Record{Value: payment})
+	fetches := countFetches(before.Broker)
+	for step, c := range []struct {
+		registry *schemas
+		reads    int32
+	}{{&schemas{url: empty.URL}, 1}, {&schemas{url: empty.URL}, 0}, {newSchemas(t), 1}, {newSchemas(t), 0}} {
+		r := podOn(t, before.Broker, store, c.registry.byAvro(t), filling)
+		awaitWhole(t, r)
+		Expect(t, fmt.Sprint("reads in step ", step), fetches.Swap(0), c.reads)
+		r.Shutdown(t.Context())
+	}
+	podOn(t, before.Broker, store, newSchemas(t).byAvro(t), filling).SendBatch(t, &kgo.Record{Value: payment})
+	Expect(t, "records", before.Direct(t).End(0), 1)
+}
+
+func TestFillingCatchesUpInANearlyFullStore(t *testing.T) {
+	t.Parallel()
+	if redis.Chosen() == redis.Kvrocks {
+		t.Skip("it has no maxmemory")
+	}
+	before, server := NewRig(t), redis.Start(t)
+	first, store := podOn(t, before.Broker, Sharing(t, server), filling), clientOf(t, server)
+	awaitWhole(t, first)
+	first.Shutdown(t.Context())
+	stored(t, before, manyIDs(0, 20))
+	server.Do(t, "setrange", "ballast", 20<<20, "x")
+	used, _ := strconv.Atoi(store.InfoMap(t.Context(), "memory").Item("Memory", "used_memory"))
+	server.Do(t, "config", "set", "maxmemory", used*100/85)
+	Expect(t, "new records", stored(t, podOn(t, before.Broker, Sharing(t, server), filling), manyIDs(1, 20)), 0)
+}
