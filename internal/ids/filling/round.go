@@ -35,7 +35,7 @@ func (t *topic) newRound() (r *round, isUp bool) {
 	t.update(func() {
 		t.holds()
 		r.closesGap = !t.gap.IsClosed()
-		r.isIdle = t.activity.IsIdle(now())
+		r.isIdle = !r.closesGap && t.activity.IsIdle(now())
 		r.clockAtStart = t.clock.Read(now())
 		select {
 		case <-t.wake: // this round is the answer
