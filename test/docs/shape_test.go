@@ -45,6 +45,8 @@ func TestReleasedAddressesLeadSomewhere(t *testing.T) {
 		"schemas.md#avro":                            "Schema Registry",
 		"security.md":                                "LISTEN_SASL_FILE",
 		"troubleshooting.md#old-dead-letters":        "too old",
+		"troubleshooting.md#after-a-disaster":        "--since",
+		"reference/rules.md#repeats-that-differ":     "compare=",
 		"start.md#redirect":                          "LISTEN_REDIRECTED",
 	} {
 		file, anchor, hasAnchor := strings.Cut(address, "#")

@@ -5,6 +5,8 @@ import (
 	"hash/maphash"
 	"slices"
 
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -34,6 +36,7 @@ func (s *search) describe(ctx context.Context, m *Message, r *identity.Record) e
 	m.whole = restore.ContentOf(r)
 	m.Compared, m.digests = make(map[string]*string), make(digests)
 	reader := identity.Reader{Registry: s.job.By.Registry, Topic: s.job.By.Topic}
+	m.outline, _ = fields.OutlineOf(ctx, &reader, r) // after an error, no field is named
 	for _, name := range s.compare.Parts() {
 		var err error
 		m.digests[name], err = readDigest(ctx, &reader, name, r)
@@ -70,6 +73,29 @@ func (s *search) describe(ctx context.Context, m *Message, r *identity.Record) e
 		}
 	}
 	return nil
+}
+
+// addToCensus lets the topic's first messages show which fields are usual.
+func (s *search) addToCensus(ctx context.Context, e *audit.Entry) {
+	const maxCounted = 1000 // a topic may have only a few ids
+	if s.census.IsFull() || s.counted == maxCounted {
+		return
+	}
+	s.counted++
+	reader := identity.Reader{Registry: s.job.By.Registry, Topic: s.job.By.Topic}
+	if outline, err := fields.OutlineOf(ctx, &reader, new(e.Record())); err == nil {
+		s.census.Add([]byte(s.job.IDs.Last().ID), outline)
+	}
+}
+
+// marksOf returns the parts in which a repeat differs from the copy that it repeats. It has none if it equals any copy, as
+// after it was put back.
+func (s *search) marksOf(l *Letter, copies []*Copy) []string {
+	i := slices.IndexFunc(copies, func(c *Copy) bool { return l.StoredAt != nil && c.Place == *l.StoredAt })
+	if l.Kind != Repeat || i < 0 || slices.ContainsFunc(copies, func(c *Copy) bool { return c.whole == l.whole && c.Transaction == "" }) {
+		return []string{}
+	}
+	return slices.DeleteFunc(s.census.Marks(copies[i].outline, l.outline), func(part string) bool { return slices.Contains(l.Respelt, part) })
 }
 
 func readDigest(ctx context.Context, reader *identity.Reader, name string, r *identity.Record) (digest, error) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -26,11 +27,20 @@ type search struct {
 	typed   []string          // a pasted column is still one
 	stories map[string]*Story // by the typed id
 	recent  map[*Story]int    // the committed copies from the job's Since on
+	census  fields.Census
+	counted int // the messages that the census has been offered
 }
 
-// Search looks for the job's IDs under its identity By. command returns the command that puts back the conflicts of some
-// ids. It is called only if By is the identity of the job's Rule.
-func Search(ctx context.Context, job *restore.Job, command func(ids []string) string) (*Report, error) {
+// Commands return the commands that a report advises.
+type Commands struct {
+	// Conflicts puts back the conflicts of some ids. It is called only if the job's By is the identity of its Rule.
+	Conflicts func(ids []string) string
+	// Lost counts the letters from a time on whose originals Kafka has lost.
+	Lost func(by string, since int64) string
+}
+
+// Search looks for the job's IDs under its identity By.
+func Search(ctx context.Context, job *restore.Job, commands Commands) (*Report, error) {
 	canRestore := job.Rule != nil && job.Rule.Parts == job.By.Parts
 	s, err := newSearch(job)
 	if err != nil {
@@ -59,7 +69,10 @@ func Search(ctx context.Context, job *restore.Job, command func(ids []string) st
 			story.Similar = job.IDs.Similar(story.ID)
 		}
 		if canRestore && story.restores > 0 {
-			story.Restore = command(story.restorable)
+			story.Restore = commands.Conflicts(story.restorable)
+		}
+		if story.OriginalLost {
+			story.wayBack = commands.Lost(story.lostBy, story.lostAt)
 		}
 	}
 	if s.Found {
@@ -134,6 +147,9 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 	} else if s.Example == nil {
 		s.Example = new(s.job.IDs.Last())
 	}
+	if id.HasID {
+		s.addToCensus(ctx, e)
+	}
 	story := s.stories[id.Typed]
 	if story == nil {
 		return nil
@@ -165,6 +181,9 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 	if hasSameID {
 		story.original = max(story.original, l.Original)
 	}
+	if v == restore.Lost && !story.OriginalLost {
+		story.OriginalLost, story.lostBy, story.lostAt = true, identityOf(l.Rule), l.Time
+	}
 	isUncompared := v == restore.Expired || v == restore.Unknown
 	if v == restore.Untraceable || isUncompared && (l.Differs || !hasSameID) {
 		story.Undecided++
@@ -188,6 +207,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		return err
 	}
 	one.judge(v, s.Identity, audit.Place{Partition: l.FirstPartition, Offset: l.FirstOffset}, story.Stored)
+	one.Marks = s.marksOf(one, story.Stored)
 	one.Text = one.explain(v, s.Identity)
 	story.Letters = append(story.Letters, one)
 	return nil
@@ -201,7 +221,7 @@ func (l *Letter) judge(v restore.Verdict, by string, first audit.Place, copies [
 	case restore.Expired, restore.Untraceable:
 		l.Kind = TooOld
 		return
-	case restore.Unknown:
+	case restore.Unknown, restore.Lost:
 		l.Kind = Unknown
 		return
 	}

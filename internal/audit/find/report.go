@@ -2,6 +2,7 @@ package find
 
 import (
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 )
@@ -38,6 +39,8 @@ type Story struct {
 	Restore  string `json:"restore"` // the command that puts back the conflicts; may be empty
 	// OriginalDeleted means that a message with the id was stored at an offset that Kafka has since deleted.
 	OriginalDeleted bool `json:"original_deleted"`
+	// OriginalLost means that the topic lacks a skipped message, and that its log has gone back to before the original.
+	OriginalLost bool `json:"original_lost"`
 	// Undecided counts the letters that may be messages of their own, but can't be compared with the topic.
 	Undecided int               `json:"undecided"`
 	Similar   []idtext.Spelling `json:"similar_ids,omitempty"` // only if it was not found
@@ -45,6 +48,9 @@ type Story struct {
 	restorable []string // the exact ids for Restore
 	restores   int      // how many messages it puts back
 	original   restore.Deletion
+	lostBy     string // the identity under which the first such message was skipped
+	lostAt     int64  // and when
+	wayBack    string // a command
 }
 
 // Message is a stored copy or a dead letter.
@@ -59,6 +65,7 @@ type Message struct {
 	id      string   // exact
 	whole   uint64   // a digest of record key, value and headers
 	digests digests
+	outline fields.Outline
 }
 
 // Copy is a message of the topic.
@@ -75,6 +82,8 @@ type Letter struct {
 	Original *audit.Place `json:"original"`  // nil if the topic lacks it
 	StoredAt *audit.Place `json:"stored_at"` // of a copy that equals it; nil if there is none
 	DifferIn []string     `json:"differ_in"` // the compared parts in which it differs from its original
+	// Marks are the other parts in which a repeat differs, beyond times, traces and random ids.
+	Marks []string `json:"uncompared_differ_in"`
 	// Respelt are the compared parts in which only a number is written in another way.
 	Respelt []string `json:"equal_numbers_in"`
 	Marked  bool     `json:"marked"` // the proxy has counted it as a conflict

@@ -2,6 +2,7 @@ package find
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -62,6 +63,10 @@ func (r *Report) writeStory(b *strings.Builder, s *Story) {
 		fmt.Fprintf(b, "Unless it was sent again with another id, put it back:\n  %s\n", s.Restore)
 	case s.restores > 0 && r.Compare == "":
 		b.WriteString("A repeat with a new time looks the same. To tell them apart, name the parts that must be equal with compare= in the rule, and search again.\n")
+	case s.OriginalLost:
+		fmt.Fprintf(b, "Other messages may be missing, too. docs/troubleshooting.md#after-a-disaster has the way back. It begins with:\n  %s\n", printable.Text(s.wayBack))
+	case slices.ContainsFunc(s.Letters, func(l *Letter) bool { return len(l.Marks) > 0 }):
+		b.WriteString("If it was sent again on purpose, and consumers must get it once more, make that part of the id or of compare=; docs/reference/rules.md#repeats-that-differ has the steps.\n")
 	case !s.Found:
 		b.WriteString(idtext.Doubts(s.ID, s.Similar))
 	case s.original != restore.NotDeleted && s.Undecided > 0:
@@ -93,6 +98,9 @@ func (s *Story) summary() string {
 	if s.Missing > 0 {
 		text += fmt.Sprintf(", %d missing", s.Missing)
 	}
+	if s.OriginalLost {
+		return "Kafka has lost the original; " + text
+	}
 	switch s.original {
 	case restore.Deleted:
 		return "the original was stored, and Kafka has since deleted it; " + text
@@ -119,6 +127,8 @@ func (l *Letter) explain(v restore.Verdict, by string) string {
 	}
 	conflict := fmt.Sprintf("conflict: differs from %s in %s", nameOf(l.Original), fields.Some(l.DifferIn))
 	switch {
+	case v == restore.Lost:
+		return "not in the topic, and nor is its original: the log has gone back, or the topic was created again; " + takenFor
 	case v == restore.Untraceable:
 		return "too old to tell whether it was put back, since its partition no longer reaches back to it; " + takenFor
 	case v == restore.Stored && l.Kind == Unknown && skippedBy != by:
@@ -133,6 +143,8 @@ func (l *Letter) explain(v restore.Verdict, by string) string {
 		return fmt.Sprintf("not in the topic: it was skipped by its %s; if that was the wrong id, see --by in 'oncegate help restore'", skippedBy)
 	case l.Kind == Unknown:
 		return "not compared, since its original or its partition may be gone, or its value can't be read; " + takenFor
+	case len(l.Marks) > 0:
+		return fmt.Sprintf("repeat of %s by the rule, but it differs in %s", nameOf(l.StoredAt), fields.Some(l.Marks))
 	case l.Kind == Repeat && len(l.Respelt) > 0:
 		return fmt.Sprintf("repeat of %s: %s has an equal number in another form, which only the proxy counts as a conflict", nameOf(l.StoredAt), fields.Some(l.Respelt))
 	case l.Kind == Repeat:

@@ -58,6 +58,8 @@ const (
 	untraceable // an earlier run may have put it back, and Kafka may have deleted that copy
 )
 
+func (c choice) lacksOriginal() bool { return c == orphaned || c == tooOld || c == untraceable }
+
 // chooser decides which letters are put back. Call expect for all letters, then stored for the
 // topic's messages, and then choose for each letter. Its memory grows only with the number of
 // letters.

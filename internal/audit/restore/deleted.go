@@ -17,7 +17,7 @@ func (j *Job) deletionOf(c *chooser, l *Letter, m message) Deletion {
 	}
 	// Without its id under the rule that has skipped it, the original was not looked for.
 	isTraced := len(m.ruleIDs) > 0 && (!j.OnlyConflicts || identityOf(l.Rule) == j.By.Parts)
-	if !isTraced || c.hasFirstCopy(m) || l.FirstPartition < 0 || int(l.FirstPartition) >= len(j.Topic.Ranges) {
+	if l.IsLost || !isTraced || c.hasFirstCopy(m) || l.FirstPartition < 0 || int(l.FirstPartition) >= len(j.Topic.Ranges) {
 		return NotDeleted
 	}
 	log := j.Topic.Ranges[l.FirstPartition]

@@ -25,6 +25,7 @@ type Letter struct {
 	ID   idtext.Match // if the job has IDs
 
 	Original Deletion // only in Review
+	IsLost   bool     // Kafka has lost its original; see Losses
 }
 
 // passed counts the messages of the dead-letter topic that a job does not judge.
@@ -99,9 +100,14 @@ func (j *Job) readLetters(ctx context.Context, letters []Letter) ([]message, err
 		if ids := byRule[l.Rule]; ids != nil && ids[i].Key != (keys.Key{}) {
 			read[i].ruleIDs = [][2]uint64{ids[i].Key}
 		}
+		if j.By != nil { // the first pass makes it expected
+			l.IsLost = j.losses.Has(ctx, l)
+		}
 		read[i].at = place{l.FirstPartition, l.FirstOffset}
 		read[i].partition, read[i].isMarked, read[i].isNamed = l.Partition, l.Differs, j.By != nil && j.IDs != nil
 		read[i].isOld = j.By != nil && j.IDs == nil && l.Time < j.Now.Add(-j.Window).UnixMilli()
+		// Without Since, it may be from an earlier topic of this name.
+		read[i].isOld = read[i].isOld && (!l.IsLost || j.Since.IsZero())
 	}
 	return read, err
 }
@@ -123,6 +129,7 @@ func (j *Job) eachStored(ctx context.Context, c *chooser, f func(*audit.Entry, m
 			return err
 		}
 		progress(b)
+		j.losses.See(ctx, b)
 		entries, all, err := j.storedOf(ctx, c, b)
 		if err != nil {
 			return err

@@ -56,8 +56,9 @@ type Job struct {
 	// Send writes messages to the topic, in their order.
 	Send func([]deadletter.Message) error
 
-	rules map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
-	seen  identity.PartSet             // the parts of Rule.Compare that a message has
+	rules  map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
+	losses *Losses                      // nil without By
+	seen   identity.PartSet             // the parts of Rule.Compare that a message has
 }
 
 // sendBytes is about how much is written at once.
@@ -97,6 +98,10 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 			return nil
 		}
 		if chosen := c.choose(m); chosen != restored {
+			if l.IsLost && chosen.lacksOriginal() {
+				current.addLost(l)
+				return nil
+			}
 			j.countLeftOut(&current, c, chosen, l, m)
 			isOldConflict := chosen == orphaned && l.Differs && j.deletionOf(c, l, m) != NotDeleted
 			if j.OnTooOld != nil && (isOldConflict || chosen == tooOld || chosen == untraceable) {
@@ -108,6 +113,9 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 			conflicts = append(conflicts, newConflict(l, m))
 		}
 		current.Restored++
+		if l.IsLost {
+			current.Replacing++
+		}
 		if j.By != nil && !m.hasID() {
 			current.WithoutID++
 		}
@@ -149,6 +157,9 @@ func (j *Job) keepsLastValues() bool { return j.LastValueCounts || j.Topic.Compa
 
 func (j *Job) newChooser() *chooser {
 	c := newChooser(j.keepsLastValues(), j.By != nil && j.By.OnlyKeyOrContent() && !j.OnlyConflicts)
+	if j.By != nil {
+		j.losses = NewLosses(j.Topic, j.By.Registry)
+	}
 	c.onlyConflicts = j.OnlyConflicts
 	var whole []int32
 	for _, r := range j.Topic.Ranges {
@@ -169,7 +180,7 @@ func (j *Job) warnOfRepeats(ctx context.Context, c *chooser) error {
 		if m.isComparable() {
 			isRepeat = c.hasCompared[m.compared] || isRepeat && j.isExpired(l)
 		}
-		if j.hasPartition(l) && c.choose(m) == restored && isRepeat {
+		if j.hasPartition(l) && c.choose(m) == restored && isRepeat && !l.IsLost {
 			count++
 		}
 		return nil

@@ -4,20 +4,23 @@ import "github.com/oncegate/oncegate/internal/audit/idtext"
 
 // Result counts the messages of the dead-letter topic.
 type Result struct {
-	Restored    int // put back
-	WithoutID   int // those of them that have no id
-	Known       int // the topic or an earlier letter has their id
-	Respelt     int // those of Known that the proxy takes for conflicts, since a number is written in another way
-	Different   int // those of Known that equal no message in the topic
-	Undecided   int // those of Different that a rule with the job's own identity has left out
-	Overtaken   int // those of Known that came after a letter which is put back for their record key, on a compacted topic
-	Outdated    int // the topic is compacted, and their record key may have a later message
-	Orphaned    int // conflicts are put back, and the topic lacks their original, or the two can't be compared
-	Noted       int // those of Orphaned whose header says that they differ from their original
-	Harmless    int // those of Orphaned that are not Noted, and whose original is below the start of the log
-	TooOld      int // they are older than the window, and the topic has neither their id nor their original
-	Untraceable int // their partition does not reach back to them, so an earlier run may have put them back
-	Misplaced   int // they name a partition that the topic does not have
+	Restored    int   // put back
+	WithoutID   int   // those of them that have no id
+	Replacing   int   // those of Restored whose originals Kafka has lost
+	Known       int   // the topic or an earlier letter has their id
+	Respelt     int   // those of Known that the proxy takes for conflicts, since a number is written in another way
+	Different   int   // those of Known that equal no message in the topic
+	Undecided   int   // those of Different that a rule with the job's own identity has left out
+	Overtaken   int   // those of Known that came after a letter which is put back for their record key, on a compacted topic
+	Outdated    int   // the topic is compacted, and their record key may have a later message
+	Orphaned    int   // conflicts are put back, and the topic lacks their original, or the two can't be compared
+	Noted       int   // those of Orphaned whose header says that they differ from their original
+	Harmless    int   // those of Orphaned that are not Noted, and whose original is below the start of the log
+	TooOld      int   // they are older than the window, and the topic has neither their id nor their original
+	Untraceable int   // their partition does not reach back to them, so an earlier run may have put them back
+	Misplaced   int   // they name a partition that the topic does not have
+	Lost        int   // they stay out, and Kafka has lost their originals
+	LostSince   int64 // the earliest Letter.Time of those
 
 	Unselected int   // they have other ids, or are too early
 	Foreign    int   // they belong to other topics, or Oncegate has not written them
@@ -31,12 +34,19 @@ type Result struct {
 
 // letters returns how many letters were selected.
 func (r *Result) letters() int {
-	return r.Restored + r.Known + r.Outdated + r.Orphaned + r.TooOld + r.Untraceable + r.Misplaced
+	return r.Restored + r.Known + r.Outdated + r.Orphaned + r.TooOld + r.Untraceable + r.Misplaced + r.Lost
 }
 
 // IsUnsure reports whether a message that may be missing was not put back.
 func (r *Result) IsUnsure() bool {
-	return r.Outdated+r.Undecided+r.TooOld+r.Untraceable+r.Misplaced+len(r.NoLetter) > 0 || r.Orphaned > r.Harmless
+	return r.Outdated+r.Undecided+r.TooOld+r.Untraceable+r.Misplaced+r.Lost+len(r.NoLetter) > 0 || r.Orphaned > r.Harmless
+}
+
+func (r *Result) addLost(l *Letter) {
+	if r.Lost == 0 || l.Time < r.LostSince {
+		r.LostSince = l.Time
+	}
+	r.Lost++
 }
 
 // countLeftOut counts a letter that is not put back.

@@ -13,6 +13,7 @@ const (
 	Outdated                   // a conflict that stays out, since its record key may have a later value
 	Expired                    // its original is below the start of the log
 	Untraceable                // a conflict that may have been put back, and deleted since
+	Lost                       // Kafka has lost its original
 	Unknown                    // it can't be compared or put back for another reason
 )
 
@@ -80,6 +81,8 @@ func (j *Job) verdictOf(l *Letter, chosen choice) Verdict {
 		return Again
 	case chosen == outdated:
 		return Outdated
+	case l.IsLost:
+		return Lost
 	case chosen == untraceable:
 		return Untraceable
 	case j.isExpired(l):

@@ -164,7 +164,7 @@ func (j *judge) addNotes() {
 	note(a.Suggestion == nil && equal > 0 && !j.isCompacted(),
 		"records with the record key and value of an earlier one: %d; if equal messages are never meant, a rule by content stops them", equal)
 	note(a.Sampled, "this is a sample from the partitions' ends: older records, and repeats that lie further apart, were not seen; --sample and --memory make it larger, and --by IDENTITY reads everything")
-	note(j.isDebezium(), "these look like Debezium's change events: a row has many, and several rows can share one position in the log; the manual has a recipe for them")
+	note(j.isDebezium(), "these look like Debezium's change events: a row has many, and several rows can share one position in the log; the manual has a recipe for them, from PostgreSQL and from MySQL")
 	note(j.opaque > 0, "values that begin like those of a Schema Registry: %d; if they are Avro, set SCHEMA_REGISTRY_URL to see their fields", j.opaque)
 	note(j.uncommitted > 0, "records of aborted or open transactions, which were not looked at: %d", j.uncommitted)
 	note(j.isCompacted(), "the topic is compacted: duplicates and updates may be gone already")

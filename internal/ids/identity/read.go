@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 )
@@ -15,6 +16,26 @@ type Record struct {
 
 // Header is a header of a record.
 type Header struct{ Name, Value []byte }
+
+// Clone returns a record that shares no memory with r.
+func (r *Record) Clone() *Record {
+	c := *r
+	c.Key, c.Value, c.Headers = bytes.Clone(r.Key), bytes.Clone(r.Value), nil
+	for _, h := range r.Headers {
+		c.Headers = append(c.Headers, Header{Name: bytes.Clone(h.Name), Value: bytes.Clone(h.Value)})
+	}
+	return &c
+}
+
+// Bytes returns about how much memory a clone takes.
+func (r *Record) Bytes() int {
+	const perHeader = 48
+	size := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += perHeader + len(h.Name) + len(h.Value)
+	}
+	return size
+}
 
 // header returns the last header with this name.
 func (r *Record) header(name string) (value []byte, why Why) {

@@ -72,12 +72,12 @@ var (
 	})
 	LogWentBack = aboutRepeats.declare(Kind{
 		Text:         "Kafka has lost stored messages of a topic while their ids are still known, so they are skipped when they are sent again",
-		Remedy:       "follow 'After a disaster' in the manual's runbook: send them again, and then put them back from the dead-letter topic, beginning with 'oncegate restore --topic TOPIC --by IDENTITY --since TIME --dry-run'",
+		Remedy:       "follow docs/troubleshooting.md#after-a-disaster: send them again, and then put them back from the dead-letter topic, beginning with 'oncegate restore --topic TOPIC --by IDENTITY --since TIME --dry-run'",
 		Level:        MayBeLost,
 		Ends:         QuietDay,
 		Cause:        OfLostRecords,
 		NeedsEnforce: true,
-		Help:         "The log has gone back, as after an unclean election or a restored disk. Follow [these steps](../runbook.md#after-a-disaster)",
+		Help:         "The log has gone back, as after an unclean election or a restored disk. Follow [these steps](../troubleshooting.md#after-a-disaster)",
 	})
 	LogIsShorter = aboutRepeats.declare(Kind{
 		Text:         "a topic's log has gone back within the last day, but the ids of its lost messages are still known, so they are skipped when they are sent again",

@@ -158,7 +158,7 @@ func (f *findFlags) find(ctx context.Context, stderr io.Writer) (*find.Report, e
 		p = newProgress(stderr, t.Total())
 		return p.read
 	}
-	report, err := find.Search(ctx, job, f.conflictsCommand)
+	report, err := find.Search(ctx, job, find.Commands{Conflicts: f.conflictsCommand, Lost: f.lostCommand})
 	if err == nil && lettersErr != nil {
 		report.Error = fmt.Sprintf("the dead letters were not read: %v", lettersErr)
 	}

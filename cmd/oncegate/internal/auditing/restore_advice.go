@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/printable"
 )
@@ -75,6 +76,22 @@ func (f *restoreFlags) adviseOnOldLetters(stdout io.Writer, r restore.Result) {
 	}
 }
 
+// lostCommand returns the dry run for the letters from a time on whose originals Kafka has lost.
+func (t *target) lostCommand(by string, since int64) string {
+	return t.restoreCommand() + flagText("by", by) + flagText("since", *idtext.Time(max(1, since))) + " --dry-run"
+}
+
+func (f *restoreFlags) adviseOnLostOriginals(stdout io.Writer, r restore.Result) {
+	if r.Lost == 0 {
+		return
+	}
+	command := f.lostCommand(f.identity().String(), r.LostSince)
+	for _, id := range f.ids {
+		command += flagText("id", id)
+	}
+	fmt.Fprintf(stdout, "docs/troubleshooting.md#after-a-disaster has the way back. It begins with:\n  %s\n", printable.Text(command))
+}
+
 // adviseAfterDryRun names the condition for writing. Oncegate can't see that a message was sent again with a new id.
 func (f *restoreFlags) adviseAfterDryRun(stdout io.Writer, r restore.Result) {
 	switch {
@@ -83,6 +100,8 @@ func (f *restoreFlags) adviseAfterDryRun(stdout io.Writer, r restore.Result) {
 		fmt.Fprintln(stdout, "--all compares nothing: it stores each retry, and each run stores them again. Only if exactly this many messages are missing, run it once without --dry-run.")
 	case f.repeats > 0:
 		fmt.Fprintf(stdout, "The rule took %d of them for repeats of stored messages. Only if these never reached your consumers, and none was sent again with another id, run it without --dry-run.\n", f.repeats)
+	case r.Replacing > 0:
+		fmt.Fprintln(stdout, "A consumer may have read an original before Kafka lost it. Only if your consumers lack these messages, and none was sent again with another id, run it without --dry-run. Otherwise choose with --id.")
 	case f.conflicts && f.ids == nil:
 		fmt.Fprintln(stdout, "Decide for each conflict. Unless it was sent again with another id, put it back: replace --dry-run by --id and its id.")
 	default:

@@ -57,6 +57,8 @@ func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 		"Those that were taken for repeats have been stored before, unless the rule was wrong")
 	doubt(int64(r.Untraceable), "dead letters stay out, since their partition no longer reaches back to them. An earlier run may have put them back")
 	f.adviseOnOldLetters(stdout, r)
+	doubt(int64(r.Lost), "dead letters have no original, since the topic's log has gone back, or the topic was created again")
+	f.adviseOnLostOriginals(stdout, r)
 	for _, id := range r.NoLetter {
 		fmt.Fprintf(stdout, "No dead letter%s has the id %s. 'oncegate find' tells whether the topic has it.\n", f.sinceText(), idtext.Shown(&id))
 		fmt.Fprint(stdout, idtext.Doubts(id, r.Similar[id]))
@@ -90,6 +92,7 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 			fmt.Fprintf(stdout, "%s: %d\n", text, n)
 		}
 	}
+	line("of these in place of an original that Kafka has lost", r.Replacing)
 	line("of these without an id, which another run would put back again", r.WithoutID)
 	if f.conflicts {
 		line("skipped, since they equal a message with their id", r.Known)
@@ -99,6 +102,7 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 	line("of these with an equal number in another form, such as 12.5 and 12.50, which only the proxy counts as a conflict", r.Respelt)
 	line("of these sent after a restored message with their record key (if they were part of a replay, check that key)", r.Overtaken)
 	line("skipped, since the topic is compacted and their record key may have a later message", r.Outdated)
+	line("skipped, although Kafka has lost their original", r.Lost)
 	line("skipped as too old to compare, since their original may be gone", r.Orphaned+r.TooOld)
 	line("of these taken for true repeats when they were skipped", r.Harmless)
 	line("skipped as too old to tell whether they were put back", r.Untraceable)

@@ -31,7 +31,12 @@ type skipped struct {
 	letters *audit.Topic
 	since   time.Time
 	all     extent
-	marked  extent // those whose header says that they differ from their original
+	marked  extent         // those whose header says that they differ from their original
+	repeats sampledRepeats // of the others
+
+	hasLost   bool // the sample shows that Kafka has lost an original
+	lost      int  // the letters that the topic lacks for that reason
+	lostSince time.Time
 }
 
 // extent says how far back a topic must be read for some letters.
@@ -108,6 +113,8 @@ func (c *checker) recentLetters(ctx context.Context, n int) (map[string]*skipped
 		s.all.add(l, written)
 		if l.Differs {
 			s.marked.add(l, written)
+		} else {
+			s.repeats.add(l)
 		}
 	})
 }
@@ -123,7 +130,12 @@ func (c *checker) checkSkipped(ctx context.Context, s *skipped) {
 	if s.rule.Compare == nil {
 		do = "they may be repeats with a new time: name what must be equal with compare= in the rule. Then " + do
 	}
+	var err error
+	if s.hasLost, err = c.checkSampled(ctx, s); err != nil {
+		c.Note(fmt.Sprintf("the skipped repeats of %s were not compared with their originals: %s", s.topic, whyUnread(err)), "run the check again; its user needs READ on the topic")
+	}
 	missing, uncompared, err := c.compareSkipped(ctx, s)
+	c.checkLost(s, err)
 	if err != nil && s.marked.count > 0 {
 		warn(fmt.Sprintf("conflicts since %s that may not be in %s: %d; they were not compared with it: %s", since, s.topic, s.marked.count, whyUnread(err)), do)
 		return
@@ -138,9 +150,22 @@ func (c *checker) checkSkipped(ctx context.Context, s *skipped) {
 	}
 }
 
+// checkLost warns of the letters whose originals Kafka has lost. err is that of compareSkipped.
+func (c *checker) checkLost(s *skipped, err error) {
+	count, since := fmt.Sprint(s.lost), s.lostSince
+	if err != nil && s.hasLost {
+		count, since = "not counted, since "+whyUnread(err), s.since
+	} else if s.lost == 0 {
+		return
+	}
+	c.warnOfMissing(fmt.Sprintf("skipped messages that %s lacks, since its log has gone back or it was created again: %s", s.topic, count),
+		fmt.Sprintf("docs/troubleshooting.md#after-a-disaster has the way back. It begins with 'oncegate restore --topic %s --by %s --since %s --dry-run'",
+			s.topic, printable.ShellWord(s.rule.Identity.String()), since.UTC().Format(time.RFC3339)))
+}
+
 // compareSkipped returns the places of the conflicts that the topic lacks, with and without an original.
 func (c *checker) compareSkipped(ctx context.Context, s *skipped) (missing, uncompared []string, err error) {
-	if s.marked.count > smallTopic { // each takes memory, and the check may run in Oncegate's container
+	if s.marked.count > smallTopic || s.hasLost && s.all.count > smallTopic { // each takes memory, and the check may run in Oncegate's container
 		return nil, nil, errors.New("they are too many")
 	}
 	id := &records.Identity{
@@ -161,7 +186,7 @@ func (c *checker) compareSkipped(ctx context.Context, s *skipped) (missing, unco
 	}
 	// The proxy marks nearly each conflict, but not one whose id was stored under another compare=. To look for those in a
 	// large topic would slow down each check of a healthy setup.
-	job.OnlyMarked = max(job.Topic.Total(), s.letters.Total()) > smallTopic
+	job.OnlyMarked = !s.hasLost && max(job.Topic.Total(), s.letters.Total()) > smallTopic
 	if unmarked := s.all.count - s.marked.count; job.OnlyMarked && unmarked > 0 {
 		c.Note(fmt.Sprintf("recent dead letters that Oncegate took for true repeats, and that were not compared with %s, since that takes long: %d", s.topic, unmarked),
 			"if compare= has changed lately, a conflict may be among them: 'oncegate restore --topic "+s.topic+" --conflicts --dry-run' compares all")
@@ -177,6 +202,11 @@ func (c *checker) compareSkipped(ctx context.Context, s *skipped) (missing, unco
 		switch {
 		case v == restore.Missing, v == restore.Outdated, v == restore.Untraceable:
 			missing = append(missing, l.At.String())
+		case v == restore.Lost:
+			if at := time.UnixMilli(l.Time); s.lost == 0 || at.Before(s.lostSince) {
+				s.lostSince = at
+			}
+			s.lost++
 		case l.Differs && (v == restore.Expired || v == restore.Unknown):
 			uncompared = append(uncompared, l.At.String())
 		}

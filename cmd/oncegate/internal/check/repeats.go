@@ -72,7 +72,7 @@ func (c *checker) checkCompared(rule *Rule, s *Sample) {
 	if s.uncompared > 0 {
 		c.Note(fmt.Sprintf("enforce would leave out %d of the newest %d records of %s as repeats: they have the %s and the %s of an earlier one, but differ in %s",
 			s.uncompared, s.Records, s.Topic, printable.Text(rule.Identity.String()), printable.Text(rule.Compare.String()), fields.Some(s.ignoredIn)),
-			"if they are messages of their own, correct the rule, and add these parts to compare=")
+			"if they are messages of their own, correct the rule: add these parts to compare=, or to the id")
 	}
 }
 

@@ -90,22 +90,11 @@ func pairsOf(sample *counts.Sample) (all []*pair, err error) {
 	size := 0
 	for _, i := range rand.Perm(len(sample.Skips)) {
 		if skip := sample.Skips[i]; size < maxBytes && batch.Record(skip.Record, &r) {
-			all = append(all, &pair{Skip: skip, skipped: clone(&r, &size)})
+			all = append(all, &pair{Skip: skip, skipped: r.Clone()})
+			size += r.Bytes()
 		}
 	}
 	return all, nil
-}
-
-// clone copies a record, and adds its bytes to size.
-func clone(r *identity.Record, size *int) *identity.Record {
-	const headerBytes = 48
-	c := &identity.Record{Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value), Timestamp: r.Timestamp}
-	*size += len(r.Key) + len(r.Value)
-	for _, h := range r.Headers {
-		c.Headers = append(c.Headers, identity.Header{Name: bytes.Clone(h.Name), Value: bytes.Clone(h.Value)})
-		*size += headerBytes + len(h.Name) + len(h.Value)
-	}
-	return c
 }
 
 // readOriginals looks for the originals, and drops the pairs that lie beyond the limits.
@@ -208,7 +197,8 @@ func (e *examination) match(ctx context.Context, batch *records.Batch, i int, wa
 	}
 	for _, p := range wanted {
 		if p.place != found && bytes.Equal(id, p.id) {
-			p.original, p.place = clone(&r, &e.bytes), found
+			p.original, p.place = r.Clone(), found
+			e.bytes += r.Bytes()
 		}
 	}
 	if e.needsUsualFields() {

@@ -1,0 +1,100 @@
+package restore
+
+import (
+	"context"
+	"hash/maphash"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+)
+
+// Losses finds the letters whose originals Kafka has lost, as in an unclean election. Retention and compaction only leave gaps.
+// But after a log has gone back, an original's offset lies beyond its end, or has another message.
+//
+// Ids are read under the letter's own rule, and without delivery headers. So a change of the settings does not look like a loss.
+type Losses struct {
+	topic    *audit.Topic
+	registry *identity.Registry
+	named    map[audit.Place][]namedOriginal
+}
+
+type namedOriginal struct {
+	by      *identity.Identity
+	id      uint64
+	isOther bool // its place has another message
+}
+
+// NewLosses takes a topic that was opened after its letters. Call Expect for these, then See for the topic, and then Has.
+func NewLosses(topic *audit.Topic, registry *identity.Registry) *Losses {
+	return &Losses{topic, registry, make(map[audit.Place][]namedOriginal)}
+}
+
+// idOf returns a digest of a record's id, or 0 if it has none. isRead is false if that is not known.
+func (all *Losses) idOf(ctx context.Context, by *identity.Identity, r *identity.Record) (id uint64, isRead bool) {
+	reader := identity.Reader{Registry: all.registry, Topic: all.topic.Name}
+	text, lack, err := reader.Read(ctx, by, r)
+	if err != nil || lack.Why != identity.Found {
+		return 0, err == nil && !lack.Why.IsOfRegistry()
+	}
+	return maphash.Bytes(seed, text), true
+}
+
+// originalOf returns what is known of a letter's original, or nil if that can't be looked for.
+func (all *Losses) originalOf(ctx context.Context, l *Letter) *namedOriginal {
+	by, err := identity.Of(identityOf(l.Rule))
+	// Kafka may have replaced a timestamp.
+	if l.FirstOffset < 0 || err != nil || by.Has(identity.KindTimestamp) || by.NeedsRegistry() && all.registry == nil {
+		return nil
+	}
+	id, _ := all.idOf(ctx, by, &l.Record)
+	if id == 0 {
+		return nil
+	}
+	at := audit.Place{Partition: l.FirstPartition, Offset: l.FirstOffset}
+	for i, o := range all.named[at] {
+		if o.id == id && o.by.String() == by.String() {
+			return &all.named[at][i]
+		}
+	}
+	all.named[at] = append(all.named[at], namedOriginal{by: by, id: id})
+	return &all.named[at][len(all.named[at])-1]
+}
+
+// Expect registers a letter.
+func (all *Losses) Expect(ctx context.Context, l *Letter) { all.originalOf(ctx, l) }
+
+// See registers a batch of the topic. An original may be anywhere in its batch: of two Oncegates that fill a slot with the same
+// ids, each may have another order.
+func (all *Losses) See(ctx context.Context, b *audit.Batch) {
+	inBatch := make(map[string]map[uint64]bool) // by identity
+	for i := range b.Entries {
+		named := all.named[b.Entries[i].Place()]
+		for n, o := range named {
+			if id, isRead := all.idOf(ctx, o.by, new(b.Entries[i].Record())); id == o.id || !isRead {
+				continue
+			}
+			if inBatch[o.by.String()] == nil {
+				inBatch[o.by.String()] = all.idsIn(ctx, o.by, b)
+			}
+			named[n].isOther = !inBatch[o.by.String()][o.id]
+		}
+	}
+}
+
+func (all *Losses) idsIn(ctx context.Context, by *identity.Identity, b *audit.Batch) map[uint64]bool {
+	ids := make(map[uint64]bool)
+	for i := range b.Entries {
+		id, _ := all.idOf(ctx, by, new(b.Entries[i].Record()))
+		ids[id] = true
+	}
+	return ids
+}
+
+// Has reports whether Kafka has lost a letter's original.
+func (all *Losses) Has(ctx context.Context, l *Letter) bool {
+	if l.FirstPartition >= 0 && int(l.FirstPartition) < len(all.topic.Ranges) && l.FirstOffset >= all.topic.Ranges[l.FirstPartition].End {
+		return true
+	}
+	o := all.originalOf(ctx, l)
+	return o != nil && o.isOther
+}
