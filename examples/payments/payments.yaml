@@ -31,14 +31,14 @@ spec:
           image: valkey/valkey:9.1
           # Valkey keeps the ids on disk, and never evicts one. Its only user has just what Oncegate needs.
           args: [
-            --appendonly, "yes", --save, "", --maxmemory, 512mb, --maxmemory-policy, noeviction,
+            --appendonly, "yes", --save, "", --maxmemory, 640mb, --maxmemory-policy, noeviction,
             --user, default, "off",
             --user, oncegate, "on", ">$(PASSWORD)", "~oncegate:*", +get, +set, +del, +eval, +info]
           env:
             - name: PASSWORD
               valueFrom: {secretKeyRef: {name: oncegate, key: IDEMPOTENCY_STORE_PASSWORD}}
           readinessProbe: {tcpSocket: {port: 6379}}
-          resources: {requests: {memory: 1Gi}}
+          resources: {requests: {memory: 1280Mi}}
           volumeMounts: [{name: data, mountPath: /data}]
   volumeClaimTemplates:
     - metadata: {name: data}

@@ -23,6 +23,7 @@ var releases = []string{
 	"5c7dbd42",
 	firstWithLastValues,
 	"3e18bd91", // 0.6.0
+	firstWithBookmarks,
 }
 
 // firstWithKeys is the first release that has rules, a shared store and accounts. Its rules have no options.

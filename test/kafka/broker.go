@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 
 	"github.com/oncegate/oncegate/test/process"
@@ -60,6 +61,24 @@ func (b *Broker) Renew() error {
 		return err
 	}
 	return b.Start()
+}
+
+// Snapshot copies the disk of a cluster's only broker. goBack kills the broker, and starts it from that copy.
+func (b *Broker) Snapshot(tb testing.TB) (goBack func()) {
+	must := func(err error) {
+		if err != nil {
+			tb.Fatal(err)
+		}
+	}
+	b.Pause()
+	defer b.Resume()
+	must(os.CopyFS(b.dir+".copy", os.DirFS(b.dir)))
+	return func() {
+		b.Kill()
+		must(os.RemoveAll(b.dir))
+		must(os.Rename(b.dir+".copy", b.dir))
+		must(b.Start())
+	}
 }
 
 // Stop shuts the broker down gracefully (SIGTERM) and waits until it has ended.

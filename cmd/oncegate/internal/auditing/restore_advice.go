@@ -101,7 +101,8 @@ func (f *restoreFlags) adviseAfterDryRun(stdout io.Writer, r restore.Result) {
 	case f.repeats > 0:
 		fmt.Fprintf(stdout, "The rule took %d of them for repeats of stored messages. Only if these never reached your consumers, and none was sent again with another id, run it without --dry-run.\n", f.repeats)
 	case r.Replacing > 0:
-		fmt.Fprintln(stdout, "A consumer may have read an original before Kafka lost it. Only if your consumers lack these messages, and none was sent again with another id, run it without --dry-run. Otherwise choose with --id.")
+		fmt.Fprintf(stdout, "Kafka has lost the originals of %d of them, but a consumer may have read those before. "+
+			"Only if your consumers lack these messages, and none was sent again with another id, run it without --dry-run. Otherwise choose with --id.\n", r.Replacing)
 	case f.conflicts && f.ids == nil:
 		fmt.Fprintln(stdout, "Decide for each conflict. Unless it was sent again with another id, put it back: replace --dry-run by --id and its id.")
 	default:

@@ -92,7 +92,6 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 			fmt.Fprintf(stdout, "%s: %d\n", text, n)
 		}
 	}
-	line("of these in place of an original that Kafka has lost", r.Replacing)
 	line("of these without an id, which another run would put back again", r.WithoutID)
 	if f.conflicts {
 		line("skipped, since they equal a message with their id", r.Known)
