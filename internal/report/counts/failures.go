@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Target is a client that writes to a partition.
+// Target is a client that writes to a partition. Without a topic, it stands for all writes of the client.
 type Target struct {
 	Client, Host, Topic string
 	Partition           int32
@@ -24,6 +24,16 @@ type Failure struct {
 	Last       time.Time
 	// Since is when the errors began, if no success has followed them. Otherwise it is zero.
 	Since time.Time
+	// Attempt is how long a write takes to fail, if Oncegate has waited for Kafka in vain since then. Otherwise it is zero.
+	Attempt time.Duration
+}
+
+// lastsFor returns how long the target counts as failing if nothing more is heard. The next attempt must have time to fail.
+func (f *Failure) lastsFor(hasMovedOn bool) time.Duration {
+	if hasMovedOn && f.Attempt == 0 {
+		return movedOnAfter
+	}
+	return max(failingFor, 2*f.Attempt)
 }
 
 const (
@@ -55,7 +65,8 @@ func (all *Failures) NoteAnswer() (anyFailing bool) {
 // TakeAnswered reports whether a batch has got its result since the last call.
 func (all *Failures) TakeAnswered() bool { return all.answered.Swap(false) }
 
-// Fail records an error. It sets the error's Batches and Since.
+// Fail records an error. It sets the error's Batches and Since. A failure with an Attempt counts no batch, since the client has
+// got no answer.
 func (all *Failures) Fail(to Target, f Failure) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -67,9 +78,14 @@ func (all *Failures) Fail(to Target, f Failure) {
 			break
 		}
 	}
-	f.Batches, f.Since = before.Batches+1, before.Since
+	f.Batches, f.Since = before.Batches, before.Since
+	if f.Attempt == 0 {
+		f.Batches++
+	}
 	if f.Since.IsZero() {
 		f.Since = f.Last
+	} else {
+		f.Attempt = max(f.Attempt, before.Attempt)
 	}
 	if all.known == nil {
 		all.known, all.movedOn = make(map[Target]Failure), make(map[Target]bool)
@@ -85,9 +101,11 @@ func (all *Failures) Succeed(to Target) {
 	if _, known := all.movedOn[to.topicOnly()]; known {
 		all.movedOn[to.topicOnly()] = true
 	}
-	if f, known := all.known[to]; known {
-		f.Since = time.Time{}
-		all.known[to] = f
+	for _, to := range []Target{to, {Client: to.Client, Host: to.Host}} {
+		if f, known := all.known[to]; known {
+			f.Since = time.Time{}
+			all.known[to] = f
+		}
 	}
 }
 
@@ -98,10 +116,10 @@ func (all *Failures) Sweep(now time.Time, keep time.Duration) {
 	anyFailing := false
 	for to, f := range all.known {
 		switch age := now.Sub(f.Last); {
-		case age > max(keep, failingFor):
+		case age > max(keep, f.lastsFor(false)):
 			delete(all.known, to)
 			delete(all.movedOn, to.topicOnly())
-		case age <= movedOnAfter, age <= failingFor && !all.movedOn[to.topicOnly()]:
+		case age <= f.lastsFor(all.movedOn[to.topicOnly()]):
 			anyFailing = anyFailing || !f.Since.IsZero()
 		default:
 			f.Since = time.Time{}

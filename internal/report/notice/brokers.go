@@ -44,7 +44,7 @@ var (
 		Text:   "gave up on unanswered requests; the client has to send again",
 		Remedy: kafkaRemedy,
 		Level:  WritesFail,
-		Ends:   QuietSeconds,
+		Ends:   KafkaAnswers,
 		Cause:  OfKafka,
 		Help:   "Look at the broker and the network. The broker has not answered within [`UPSTREAM_GIVE_UP`](settings.md#when-oncegate-gives-up)",
 	})
@@ -52,9 +52,16 @@ var (
 		Text:   "no producer id for a client's batch; closed the client's connection",
 		Remedy: "if it lasts, look at Kafka's controllers; 'oncegate check kafka' asks for a producer id",
 		Level:  WritesFail,
-		Ends:   QuietSeconds,
+		Ends:   KafkaAnswers,
 		Cause:  OfKafka,
 		Help:   "The client tries again. If it lasts, look at Kafka's controllers and replicas",
+	})
+	ProducerIDAwaited = aboutBrokers.declare(Kind{
+		Text:   "a write has waited some seconds for a producer id",
+		Remedy: "if it lasts, look at Kafka's controllers; 'oncegate check kafka' asks for a producer id",
+		Level:  WritesFail,
+		Ends:   KafkaAnswers,
+		Cause:  OfKafka,
 	})
 	RequestNotOffered = aboutBrokers.declare(Kind{
 		Text:   "a broker offers a request in no version that Oncegate can send, so writes may fail or be stored twice",

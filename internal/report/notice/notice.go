@@ -84,11 +84,11 @@ const (
 	StoreIsUp
 	StoreHasRoom
 	WritesSucceed // on its topic
+	KafkaAnswers  // the writes that have waited in vain succeed, or are no longer tried
 	ClientChanged // its client has gone, or has come back protected
 
 	// Its cause has not been seen for so long.
-	QuietSeconds // bridges the successes between the errors of one cause
-	QuietMinute  // for an error that is logged again and again while it lasts
+	QuietMinute // for an error that is logged again and again while it lasts
 	QuietHour
 	QuietDay // for losses, and for duplicates, since the next failure would bring more
 )

@@ -54,7 +54,7 @@ var endWords = map[End]string{
 	StoreHasRoom:   "the store has room",
 	WritesSucceed:  "writes succeed",
 	ClientChanged:  "the client has changed or gone",
-	QuietSeconds:   "ten quiet seconds",
+	KafkaAnswers:   "these writes succeed",
 	QuietMinute:    "a quiet minute",
 	QuietHour:      "a quiet hour",
 	QuietDay:       "a quiet day",

@@ -188,6 +188,7 @@ func (s *Set) giveUpIfLate(w *Writer, now int64) bool {
 	}
 	s.cfg.Stats.GaveUp.Add(1)
 	notice.GaveUp.Log(s.client.Log(), zap.Duration("after", s.Patience()))
+	s.client.NoteUnanswered(w.Name, w.Index, s.Patience())
 	if w.refusal != nil {
 		s.fail(w, *w.refusal)
 		return true

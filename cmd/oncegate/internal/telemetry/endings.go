@@ -24,14 +24,14 @@ var endings = map[notice.End]ending{
 	notice.StoreHasRoom:   storeHasRoom,
 	notice.WritesSucceed:  writesSucceed,
 	notice.ClientChanged:  clientChanged,
-	notice.QuietSeconds:   quietFor(errorShownFor),
+	notice.KafkaAnswers:   kafkaAnswers,
 	notice.QuietMinute:    quietFor(time.Minute),
 	notice.QuietHour:      quietFor(time.Hour),
 	notice.QuietDay:       quietFor(lossShownFor),
 }
 
 const (
-	errorShownFor = 10 * time.Second
+	errorShownFor = 10 * time.Second // bridges the successes between the errors of one cause
 	lossShownFor  = 24 * time.Hour
 )
 
@@ -81,6 +81,17 @@ func windowIsWhole(v *scene, s *sign) bool {
 // writesSucceed reports whether the errors on the notice's topic have ended.
 func writesSucceed(v *scene, s *sign) bool {
 	return v.now.Sub(s.last) > errorShownFor && !v.failingTopics[s.Topic]
+}
+
+// kafkaAnswers reports whether no write fails any more for which Oncegate has waited in vain. A quiet time alone would not do,
+// since each attempt may take long.
+func kafkaAnswers(v *scene, s *sign) bool {
+	for to, f := range v.failures {
+		if f.Attempt > 0 && !f.Since.IsZero() && shortened(to.Client) == s.ClientID {
+			return false
+		}
+	}
+	return v.now.Sub(s.last) > errorShownFor
 }
 
 // clientChanged reports whether an unprotected client has gone, or has come back protected.

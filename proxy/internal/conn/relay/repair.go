@@ -63,6 +63,9 @@ func (r *responseReader) repair(up net.Conn, cause error) (next net.Conn, goesOn
 			}
 			r.s.cfg.Stats.GaveUp.Add(1)
 			notice.GaveUp.Log(r.s.client.Log(), zap.Duration("after", r.s.cfg.GiveUp))
+			if writes, _ := r.s.pipe.InFlight(); writes > 0 {
+				r.s.client.NoteUnanswered("", 0, r.s.cfg.GiveUp)
+			}
 			return nil, false
 		}
 		ctx, cancel := context.WithDeadline(r.s.client.Ctx, deadline)

@@ -7,10 +7,14 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
 	"github.com/oncegate/oncegate/upstream"
 )
+
+// slowLease is more than a broker needs for a producer id, even after its start.
+const slowLease = 5 * time.Second
 
 // Lease gets a producer id for the current request. It waits for one as long as the client does, since an error would
 // let newer batches overtake this one. After GiveUp, it closes the connection, as Kafka would.
@@ -21,6 +25,8 @@ func (b *Broker) Lease() (l writer.Lease, err error) {
 	deadline := time.Now().Add(b.cfg.GiveUp)
 	var pauses backoff.Pauses
 	b.conn.Flush()
+	warn := b.warnerOfLease()
+	defer time.AfterFunc(slowLease, func() { warn(notice.ProducerIDAwaited, nil) }).Stop()
 	for {
 		l.ID, l.Epoch, err = b.cfg.Cluster.LeaseProducerID(b.client.Topics.ClusterID())
 		switch {
@@ -35,11 +41,24 @@ func (b *Broker) Lease() (l writer.Lease, err error) {
 		}
 		b.client.Log().Debug("no producer id yet", zap.Error(err))
 		if b.client.Disconnected.Load() && b.view.Acks != 0 || !pauses.Wait(b.client.Ctx, deadline) {
-			notice.NoProducerID.Log(b.client.Log(), zap.Error(err))
+			warn(notice.NoProducerID, err)
 			b.conn.FlushResponses()
 			b.conn.Kill()
 			return l, err
 		}
+	}
+}
+
+// warnerOfLease returns a function that gives a notice about the current request. Any goroutine may call it.
+func (b *Broker) warnerOfLease() func(*notice.Kind, error) {
+	topic, partition := "", int32(0)
+	if len(b.view.Partitions) > 0 {
+		part := &b.view.Partitions[0]
+		topic, partition = b.client.Topics.Name(part.Topic[:min(len(part.Topic), wire.MaxTopicName)], part.TopicID), part.Index
+	}
+	return func(kind *notice.Kind, err error) {
+		kind.Log(b.client.Log(), zap.Error(err))
+		b.client.NoteUnanswered(topic, partition, b.cfg.GiveUp)
 	}
 }
 

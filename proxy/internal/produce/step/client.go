@@ -13,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
 	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/produce/clock"
@@ -143,6 +144,13 @@ func (c *Client) NoticeOnce(n notices.Notice) {
 		n.Detail = c.Host
 	}
 	c.Notice(n)
+}
+
+// NoteUnanswered tells the status page that a write has waited for Kafka in vain, and how long such an attempt takes. So its
+// notice stays until a write succeeds. If the partition is not known, topic is "" and partition is 0.
+func (c *Client) NoteUnanswered(topic string, partition int32, attempt time.Duration) {
+	to := counts.Target{Client: c.Name(), Host: c.Host, Topic: topic, Partition: partition}
+	c.Counts().Failures.Fail(to, counts.Failure{Code: wire.NetworkException, Last: time.Now(), Attempt: attempt})
 }
 
 // NoteStopped remembers that a duplicate of the client was stopped.
