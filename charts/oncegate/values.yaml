@@ -63,7 +63,7 @@ sidecar:
   extraVolumes: []
   # further mounts of the sidecar
   extraVolumeMounts: []
-  # resources of a sidecar
+  # resources of a sidecar; the requests suit ten Produce requests a second
   resources:
     requests:
       cpu: 50m

@@ -56,6 +56,7 @@ spec:
       annotations:
         oncegate.io/inject: "true"
         oncegate.io/bootstrap-env: KAFKA_BOOTSTRAP_SERVERS # is set to the sidecar's address
+        oncegate.io/cpu-request: 200m # for 55 payments a second, even if one pod gets them all
         oncegate.io/secret: oncegate
         oncegate.io/env.UPSTREAM_TLS: "on"
         oncegate.io/env.UPSTREAM_SASL_MECHANISM: SCRAM-SHA-512
