@@ -83,7 +83,7 @@ var allowed = map[string]string{
 	"internal/socket/peer":                "",
 	"internal/socket/pool":                "",
 	"internal/socket/ports":               "",
-	"internal/store/deadletter":           "counts identity",
+	"internal/store/deadletter":           "counts identity kafkalog",
 	"internal/store/journal":              "frame keys stamp",
 	"internal/store/keystore":             "certs compared filling keys refill replay sizing",
 	"proxy":                               "budget clock cold counts credentials deadletter dedup endpoint journal keyed listen login match notices receipts peer produce relay retries roster sizing stats step upstream windows writers",

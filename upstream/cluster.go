@@ -40,6 +40,7 @@ type Cluster struct {
 	links         links
 	watch         watchlist
 	guarded       atomic.Bool // see Guarded
+	leaseRefused  atomic.Bool // the last broker has given no producer id, so another is asked next
 	staleMetadata atomic.Bool // Refresh was called since the last refresh
 
 	mu           sync.Mutex

@@ -161,7 +161,7 @@ func TestProbeNamesTheFault(t *testing.T) {
 		{"another protocol", fake.Serve(t, "220 mail.example ESMTP\r\n", true), "no Kafka response"},
 	} {
 		cfg, _ := configFor(t, c.addr)
-		err := NewCluster(cfg, NewDialer(cfg)).probe(c.addr)
+		err := NewCluster(cfg, NewDialer(cfg)).probe(t.Context(), c.addr)
 		if err == nil || !strings.Contains(err.Error(), c.says) || !strings.Contains(err.Error(), c.addr) {
 			t.Errorf("%s: %v", c.name, err)
 		}
@@ -176,7 +176,7 @@ func TestSilentPortIsExplained(t *testing.T) {
 		cfg.DialTimeout = 1500 * time.Millisecond
 		c := run(t, cfg)
 		time.Sleep(cfg.DialTimeout + time.Second)
-		for _, err := range []error{c.Err(), NewCluster(cfg, NewDialer(cfg)).probe(addr)} {
+		for _, err := range []error{c.Err(), NewCluster(cfg, NewDialer(cfg)).probe(t.Context(), addr)} {
 			if err == nil || !strings.Contains(err.Error(), "does not answer") || !strings.Contains(err.Error(), addr) {
 				t.Errorf("the reason is %v", err)
 			}
@@ -399,13 +399,14 @@ func TestNobodyWaitsForADial(t *testing.T) {
 	c := run(t, cfg)
 	ready(t, c)
 	gone.Store(true)
+	c.links.trim(0)
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	defer close(giveUp)
 	for range 20 {
 		asking.Go(func() { c.Compacts("orders") })
 	}
-	eventually(t, "the dials hang", func() bool { return begun.Load() >= 20 })
+	eventually(t, "the dials hang", func() bool { return begun.Load() >= 3*maxLinks })
 	c.Move("another")
 	c.Watch("payments")
 	if n := ended.Load(); n > 0 {

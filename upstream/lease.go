@@ -40,10 +40,14 @@ func (c *Cluster) LeaseProducerID(clusterID string) (id int64, epoch int16, err 
 	return 0, 0, fmt.Errorf("can't get a producer id: %w", err)
 }
 
+// usualLoading is enough for a broker to get producer ids. One that takes longer may be cut off from the controller.
+const usualLoading = time.Second
+
 // awaitProducerID asks again while the broker waits for a block of producer ids from the
 // controller. That happens after the broker's start, and after each thousand ids.
 func (c *Cluster) awaitProducerID(clusterID string, limit time.Duration) (*kmsg.InitProducerIDResponse, error) {
-	deadline := time.Now().Add(limit)
+	began := time.Now()
+	deadline := began.Add(limit)
 	var pauses backoff.Pauses
 	for {
 		r, err := c.initProducerID(clusterID)
@@ -51,7 +55,11 @@ func (c *Cluster) awaitProducerID(clusterID string, limit time.Duration) (*kmsg.
 			err = sarama.KError(r.ErrorCode)
 		}
 		// The broker calls this COORDINATOR_LOAD_IN_PROGRESS.
-		if !errors.Is(err, sarama.ErrOffsetsLoadInProgress) || !pauses.Wait(c.life, deadline) {
+		isLoading := errors.Is(err, sarama.ErrOffsetsLoadInProgress)
+		if err != nil && (!isLoading || time.Since(began) > usualLoading) {
+			c.leaseRefused.Store(true)
+		}
+		if !isLoading || !pauses.Wait(c.life, deadline) {
 			return r, err
 		}
 	}
@@ -62,7 +70,11 @@ func (c *Cluster) awaitProducerID(clusterID string, limit time.Duration) (*kmsg.
 func (c *Cluster) initProducerID(clusterID string) (*kmsg.InitProducerIDResponse, error) {
 	ctx, cancel := context.WithTimeout(c.life, c.cfg.DialTimeout)
 	defer cancel()
-	return askSome(ctx, c, cmp.Or(clusterID, c.wantedID()), lastBroker, func(ctx context.Context, l *link) (*kmsg.InitProducerIDResponse, error) {
+	begin := lastBroker
+	if c.leaseRefused.Swap(false) {
+		begin = nextBroker
+	}
+	return askSome(ctx, c, cmp.Or(clusterID, c.wantedID()), begin, func(ctx context.Context, l *link) (*kmsg.InitProducerIDResponse, error) {
 		resp, err := l.ask(ctx, c.cfg.ClientID, kmsg.NewPtrInitProducerIDRequest())
 		if err != nil {
 			return nil, err

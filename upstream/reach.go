@@ -44,8 +44,8 @@ func (c *Cluster) unanswered(ctx context.Context, errs []error) error {
 var errReachable = errors.New("the bootstrap addresses answer, but no broker returned the cluster's metadata")
 
 // probe sends ApiVersions to the broker at addr, which needs no login. It returns nil if the broker answers.
-func (c *Cluster) probe(addr string) error {
-	ctx, cancel := context.WithTimeout(c.life, c.cfg.DialTimeout)
+func (c *Cluster) probe(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
 	defer cancel()
 	conn, err := c.dialer.Dial(ctx, addr)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -14,10 +15,11 @@ import (
 // Topics returns the partitions of all topics that Oncegate may see (needs Kafka 2.8). It passes
 // their ids to the function set by OnTopics before it returns.
 func (c *Cluster) Topics() (map[string][]int32, error) {
-	r, err := c.metadata(nil, withTopicIDs)
+	resp, err := c.Ask(AboutTopics(withTopicIDs, nil), false)
 	if err != nil {
 		return nil, err
 	}
+	r := resp.(*kmsg.MetadataResponse)
 	all := make(map[string][]int32, len(r.Topics))
 	for _, t := range r.Topics {
 		if t.ErrorCode != 0 || t.Topic == nil || t.IsInternal {

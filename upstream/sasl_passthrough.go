@@ -1,12 +1,14 @@
 package upstream
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
-	"sync"
 
 	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // If the brokers ask for SASL and Oncegate has no credentials, clients log in to the brokers
@@ -51,37 +53,32 @@ func (c *Cluster) becomeGuarded() bool {
 	return true
 }
 
-// offeredMechanisms asks the brokers at the bootstrap addresses for their SASL mechanisms. It
+// offeredMechanisms asks the brokers for their SASL mechanisms. It
 // returns nil if none of them asks for SASL.
 func (c *Cluster) offeredMechanisms() (offered []string) {
-	var mu sync.Mutex
-	var asking sync.WaitGroup
-	for _, addr := range c.cfg.Brokers {
-		asking.Go(func() {
-			if m := c.dialer.Mechanisms(c.life, addr); m != nil {
-				mu.Lock()
-				defer mu.Unlock()
-				offered = m
-			}
-		})
+	ask := func(ctx context.Context, addr string) ([]string, error) {
+		if offered := c.dialer.Mechanisms(ctx, addr); offered != nil {
+			return offered, nil
+		}
+		return nil, errors.ErrUnsupported
 	}
-	asking.Wait()
+	offered, _, _ = dial.First(c.life, c.addresses(), 0, ask, func([]string) {})
 	return offered
 }
 
 // probeAny checks whether any broker can be reached. If none can, the next attempt finds out
 // again whether the brokers ask for SASL.
 func (c *Cluster) probeAny() error {
-	var errs []error
-	for _, addr := range c.addresses() {
-		err := c.probe(addr)
-		if c.life.Err() == nil {
+	probe := func(ctx context.Context, addr string) (none struct{}, err error) {
+		err = c.probe(ctx, addr)
+		if ctx.Err() == nil {
 			c.reach.Probed(addr, err)
 		}
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, err)
+		return none, err
+	}
+	_, _, errs := dial.First(c.life, c.addresses(), 0, probe, func(struct{}) {})
+	if errs == nil {
+		return nil
 	}
 	c.guarded.Store(false)
 	return errors.Join(errs...)

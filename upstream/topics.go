@@ -116,7 +116,7 @@ func AboutSettings(topics []string, names ...string) *kmsg.DescribeConfigsReques
 // can leave an older value as the last one of its record key. It needs DESCRIBE_CONFIGS on the topic.
 func (c *Cluster) Compacts(topic string) (bool, error) {
 	const policy = "cleanup.policy"
-	resp, err := c.askAny(AboutSettings([]string{topic}, policy))
+	resp, err := c.Ask(AboutSettings([]string{topic}, policy), false)
 	if err != nil {
 		return false, err
 	}
@@ -139,15 +139,6 @@ func (c *Cluster) recordTopic(name string, id [16]byte, leaders map[int32]int32)
 	if c.onTopic != nil {
 		c.onTopic(name, id)
 	}
-}
-
-// metadata asks all brokers about topics, and returns the first response.
-func (c *Cluster) metadata(names []string, version int16) (*kmsg.MetadataResponse, error) {
-	resp, err := c.askAny(AboutTopics(version, names))
-	if err != nil {
-		return nil, err
-	}
-	return resp.(*kmsg.MetadataResponse), nil
 }
 
 // HasTopic reports whether the topic with this name has this topic id. It asks the leader of a partition: another

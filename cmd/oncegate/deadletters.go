@@ -28,10 +28,16 @@ type deadLetterWatch struct {
 // answer.
 const recheckInterval = 10 * time.Second
 
-// watchDeadLetters returns a watch that runs until ctx ends.
-func watchDeadLetters(ctx context.Context, kafka deadletter.Kafka, page *telemetry.Warnings, log *zap.Logger) *deadLetterWatch {
+// watchDeadLetters returns a watch that runs from when the cluster is ready until ctx ends.
+func watchDeadLetters(ctx context.Context, kafka deadletter.Kafka, ready <-chan struct{}, page *telemetry.Warnings, log *zap.Logger) *deadLetterWatch {
 	w := &deadLetterWatch{kafka: kafka, page: page, log: log, next: make(chan []string, 1)}
-	go w.run(ctx)
+	go func() {
+		select {
+		case <-ready:
+			w.run(ctx)
+		case <-ctx.Done():
+		}
+	}()
 	return w
 }
 

@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"maps"
-	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
@@ -24,7 +23,6 @@ import (
 type unmatchedWatch struct {
 	proxy   *proxy.Proxy
 	cluster *upstream.Cluster
-	dialer  *upstream.Dialer
 	page    *telemetry.Warnings
 	log     *zap.Logger
 
@@ -201,7 +199,7 @@ func (w *unmatchedWatch) topics(ctx context.Context, names []string) (existing [
 	const version = 4 // the first that can ask without creating a topic
 	req := upstream.AboutTopics(version, names)
 	req.AllowAutoTopicCreation = false
-	resp, err := w.askAnyBroker(ctx, req)
+	resp, err := kafkalog.AskAny(ctx, w.cluster, req, false)
 	if err != nil {
 		return nil, err
 	}
@@ -211,17 +209,4 @@ func (w *unmatchedWatch) topics(ctx context.Context, names []string) (existing [
 		}
 	}
 	return existing, nil
-}
-
-func (w *unmatchedWatch) askAnyBroker(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	brokers := w.cluster.Brokers()
-	if len(brokers) == 0 {
-		return nil, errors.New("no broker is known")
-	}
-	conn, err := w.dialer.Dial(ctx, brokers[rand.N(len(brokers))].Addr)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	return w.dialer.Ask(ctx, conn, req)
 }

@@ -1,6 +1,7 @@
 package defaults
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -32,13 +33,14 @@ func run(t *testing.T, name string, play func(*testing.T)) {
 	}
 }
 
-// rollingRestart restarts one broker in each round, and gives it its partitions back.
+// rollingRestart restarts one broker in each round, and gives it its partitions back. Meanwhile a pod with the manual's rule
+// must do without it.
 func (st *stage) rollingRestart(t *testing.T) {
 	brokers, turn := st.cluster.Brokers(), 0
 	st.play(t, situation{rounds: len(brokers) * times(2), movesLeaders: true, isHidden: true, strike: func(t *testing.T, _ []*pair) {
 		b := brokers[turn%len(brokers)]
 		turn++
-		must(t, b.Stop())
+		st.payWithout(t, b, fmt.Sprint("payments-", turn))
 		must(t, b.Start())
 		st.balance(t, brokers)
 	}})

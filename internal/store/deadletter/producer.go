@@ -43,6 +43,7 @@ type Producer struct {
 	// refuses. So large messages have a producer of their own, which writes them one by one.
 	mu             slowLock
 	batched, alone sarama.SyncProducer // nil until they are needed
+	clients        []*leaders          // theirs
 }
 
 // Producer returns an idempotent producer for a topic that exists. The caller must close it.
@@ -71,6 +72,9 @@ func (p *Producer) Close() {
 		}
 	}
 	p.end()
+	for _, client := range p.clients {
+		client.Close()
+	}
 }
 
 // batchBytes returns the limit of a batch before compression.
@@ -173,9 +177,15 @@ func (p *Producer) connect(alone bool) (_ sarama.SyncProducer, err error) {
 	if alone {
 		one = &p.alone
 	}
-	if *one == nil {
-		*one, err = sarama.NewSyncProducer(p.kafka.Brokers, p.config(alone))
+	if *one != nil {
+		return *one, nil
 	}
+	client, err := p.newLeaders(p.config(alone))
+	if err != nil {
+		return nil, err
+	}
+	p.clients = append(p.clients, client)
+	*one, err = sarama.NewSyncProducerFromClient(client)
 	return *one, err
 }
 
@@ -188,6 +198,7 @@ func (p *Producer) config(alone bool) *sarama.Config {
 	cfg.Net.ReadTimeout = 15 * time.Second
 	cfg.Net.MaxOpenRequests = 1 // keeps the order
 	cfg.Metadata.Full = false
+	cfg.Metadata.RefreshFrequency = 0 // see leaders
 	cfg.Producer.Partitioner = sarama.NewManualPartitioner
 	cfg.Producer.RequiredAcks = sarama.WaitForAll
 	cfg.Producer.Idempotent = p.idempotent

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/versions"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
@@ -27,6 +28,11 @@ type Dialer interface {
 type Kafka struct {
 	Brokers []string // bootstrap addresses
 	Dialer  Dialer
+	// Cluster answers all that needs no leader. A command that runs once has none, and asks at the bootstrap addresses.
+	Cluster interface {
+		kafkalog.AnyBroker
+		Guarded() bool
+	}
 }
 
 // Problem is a reason why a topic can't take dead letters, or not all of them.
@@ -67,13 +73,13 @@ func (k Kafka) Check(ctx context.Context, topic string, sources ...string) ([]Pr
 
 // topicInfo is what the brokers report about a topic.
 type topicInfo struct {
-	name       string
-	missing    bool
-	creates    string // if it is missing: auto.create.topics.enable, "" if it is not known
-	forbidden  bool   // Oncegate's user may not write to it
-	policy     string // cleanup.policy, "" if it is not known
-	maxBytes   int    // max.message.bytes, 0 if it is not known
-	partitions int
+	name      string
+	missing   bool
+	creates   string           // if it is missing: auto.create.topics.enable, "" if it is not known
+	forbidden bool             // Oncegate's user may not write to it
+	policy    string           // cleanup.policy, "" if it is not known
+	maxBytes  int              // max.message.bytes, 0 if it is not known
+	leaders   map[int32]string // see leadersIn
 }
 
 // problem returns the worst problem of a dead-letter topic, or nil if it has none.
@@ -102,44 +108,91 @@ var errNoLogin = &Problem{
 	Fatal:  true,
 }
 
-// describe returns a topic's details from the first broker that responds. If create is set, the
-// broker may create the topic, as it would for any producer.
-func (k Kafka) describe(ctx context.Context, topic string, create bool) (t topicInfo, err error) {
-	for _, addr := range k.Brokers {
-		t, err = k.describeAt(ctx, addr, topic, create)
-		if err == nil {
-			return t, nil
-		}
-		_, isLacking := errors.AsType[*versions.Lack](err)
-		if !isLacking && !k.Dialer.Authenticates() && len(k.Dialer.Mechanisms(ctx, addr)) > 0 {
-			return t, errNoLogin
-		}
+// ask sends a request that any broker can answer. For another, see upstream.Cluster.Ask.
+func (k Kafka) ask(ctx context.Context, req kmsg.Request, another bool) (kmsg.Response, error) {
+	if k.Cluster != nil && k.Cluster.Guarded() {
+		return nil, errNoLogin
 	}
-	return t, err
+	if k.Cluster != nil {
+		return kafkalog.AskAny(ctx, k.Cluster, req, another)
+	}
+	return firstOf(ctx, k.Brokers, func(ctx context.Context, addr string) (kmsg.Response, error) {
+		resp, err := k.askAt(ctx, addr, req)
+		if err != nil && !isLacking(err) && !k.Dialer.Authenticates() && len(k.Dialer.Mechanisms(ctx, addr)) > 0 {
+			return nil, errNoLogin
+		}
+		return resp, err
+	})
 }
 
-func (k Kafka) describeAt(ctx context.Context, addr, topic string, create bool) (topicInfo, error) {
-	t := topicInfo{name: topic}
+// firstOf asks a few brokers at once, and returns the first response, or all errors.
+func firstOf[B any](ctx context.Context, brokers []B, ask func(context.Context, B) (kmsg.Response, error)) (kmsg.Response, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	responses, errs := make(chan kmsg.Response, len(brokers)), make([]error, len(brokers))
+	for i, b := range brokers {
+		go func() {
+			resp, err := ask(ctx, b)
+			errs[i] = err
+			responses <- resp
+		}()
+	}
+	for range brokers {
+		if resp := <-responses; resp != nil {
+			return resp, nil
+		}
+	}
+	return nil, errors.Join(errs...)
+}
+
+func (k Kafka) askAt(ctx context.Context, addr string, req kmsg.Request) (kmsg.Response, error) {
 	conn, err := k.Dialer.Dial(ctx, addr)
 	if err != nil {
-		return t, err
+		return nil, err
 	}
 	defer conn.Close()
-	if err := k.checkVersions(ctx, conn); err != nil {
-		return t, fmt.Errorf("broker %s: %w", addr, err)
+	resp, err := k.Dialer.Ask(ctx, conn, req)
+	if err != nil {
+		return nil, fmt.Errorf("broker %s: %w", addr, err)
 	}
+	return resp, nil
+}
+
+func isLacking(err error) bool {
+	_, is := errors.AsType[*versions.Lack](err)
+	return is
+}
+
+// metadata returns a response about one topic. If create is set, the broker may create the topic, as it would for any producer.
+func (k Kafka) metadata(ctx context.Context, topic string, create, another bool) (*kmsg.MetadataResponse, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Version = 8
 	req.AllowAutoTopicCreation = create
 	req.IncludeTopicAuthorizedOperations = true
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	raw, err := k.Dialer.Ask(ctx, conn, req)
+	raw, err := k.ask(ctx, req, another)
 	if err != nil {
-		return t, fmt.Errorf("broker %s: %w", addr, err)
+		return nil, err
 	}
 	resp := raw.(*kmsg.MetadataResponse)
 	if len(resp.Topics) != 1 || len(resp.Brokers) == 0 {
-		return t, fmt.Errorf("broker %s does not describe the topic %s", addr, topic)
+		return nil, fmt.Errorf("the broker does not describe the topic %s", topic)
+	}
+	return resp, nil
+}
+
+// describe returns a topic's details. For create, see metadata.
+func (k Kafka) describe(ctx context.Context, topic string, create bool) (topicInfo, error) {
+	t := topicInfo{name: topic}
+	if err := k.checkVersions(ctx); err != nil {
+		return t, err
+	}
+	resp, err := k.metadata(ctx, topic, create, false)
+	if err == nil && resp.Topics[0].ErrorCode == wire.UnknownTopicOrPartition { // that broker may be out of date
+		resp, err = k.metadata(ctx, topic, create, true)
+	}
+	if err != nil {
+		return t, err
 	}
 	switch code := resp.Topics[0].ErrorCode; code {
 	case wire.None:
@@ -148,22 +201,29 @@ func (k Kafka) describeAt(ctx context.Context, addr, topic string, create bool) 
 		return t, nil
 	case wire.UnknownTopicOrPartition, wire.LeaderNotAvailable:
 		t.missing = true
-		t.creates = k.autoCreates(ctx, resp.Brokers[0])
+		t.creates = k.autoCreates(ctx, resp.Brokers)
 		return t, nil
 	default:
 		return t, fmt.Errorf("topic %s: %w", topic, kafkaerr.FromCode(code))
 	}
-	t.partitions = len(resp.Topics[0].Partitions)
+	t.leaders = leadersIn(resp)
 	t.forbidden = lacksWrite(resp.Topics[0].AuthorizedOperations)
-	settings, err := k.settings(ctx, conn, kmsg.ConfigResourceTypeTopic, topic, "cleanup.policy", "max.message.bytes")
+	described, err := k.ask(ctx, kafkalog.DescribeConfigsRequest([]string{topic}, "cleanup.policy", "max.message.bytes"), false)
+	if isLacking(err) {
+		return t, nil
+	}
+	if err != nil {
+		return t, fmt.Errorf("the settings of %s: %w", topic, err)
+	}
+	settings := settingsIn(described)
 	t.policy = settings["cleanup.policy"]
 	t.maxBytes, _ = strconv.Atoi(settings["max.message.bytes"])
-	return t, err
+	return t, nil
 }
 
 // checkVersions returns an error if the broker would refuse the producer's requests.
-func (k Kafka) checkVersions(ctx context.Context, conn net.Conn) error {
-	resp, err := k.Dialer.Ask(ctx, conn, kmsg.NewPtrApiVersionsRequest())
+func (k Kafka) checkVersions(ctx context.Context) error {
+	resp, err := k.ask(ctx, kmsg.NewPtrApiVersionsRequest(), false)
 	if err != nil {
 		return err
 	}
@@ -176,30 +236,23 @@ func lacksWrite(rights int32) bool {
 	return rights > 0 && rights&(1<<kmsg.ACLOperationDescribe) != 0 && rights&(1<<kmsg.ACLOperationWrite) == 0
 }
 
-// autoCreates returns a broker's auto.create.topics.enable, "" if it does not tell.
-func (k Kafka) autoCreates(ctx context.Context, b kmsg.MetadataResponseBroker) string {
+// autoCreates returns the brokers' auto.create.topics.enable, "" if they do not tell. A broker tells only its own settings. So
+// two are asked, of which one may have failed.
+func (k Kafka) autoCreates(ctx context.Context, brokers []kmsg.MetadataResponseBroker) string {
 	const name = "auto.create.topics.enable"
-	conn, err := k.Dialer.Dial(ctx, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))))
+	resp, err := firstOf(ctx, brokers[:min(2, len(brokers))], func(ctx context.Context, b kmsg.MetadataResponseBroker) (kmsg.Response, error) {
+		req := kafkalog.DescribeConfigsRequest([]string{strconv.Itoa(int(b.NodeID))}, name)
+		req.Resources[0].ResourceType = kmsg.ConfigResourceTypeBroker
+		return k.askAt(ctx, addrOf(b), req)
+	})
 	if err != nil {
 		return ""
 	}
-	defer conn.Close()
-	settings, _ := k.settings(ctx, conn, kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(b.NodeID)), name)
-	return settings[name]
+	return settingsIn(resp)[name]
 }
 
-// settings returns some settings of a topic or a broker, as far as the user may see them.
-func (k Kafka) settings(ctx context.Context, conn net.Conn, of kmsg.ConfigResourceType, name string, wanted ...string) (map[string]string, error) {
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.Version = 1
-	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: of, ResourceName: name, ConfigNames: wanted}}
-	resp, err := k.Dialer.Ask(ctx, conn, req)
-	if _, isLacking := errors.AsType[*versions.Lack](err); isLacking {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("the settings of %s: %w", name, err)
-	}
+// settingsIn returns the settings in a DescribeConfigs response, as far as the user may see them.
+func settingsIn(resp kmsg.Response) map[string]string {
 	all := make(map[string]string)
 	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
 		for _, one := range r.Configs {
@@ -208,5 +261,5 @@ func (k Kafka) settings(ctx context.Context, conn net.Conn, of kmsg.ConfigResour
 			}
 		}
 	}
-	return all, nil
+	return all
 }

@@ -155,7 +155,7 @@ func (w *Writer) write(topic string, all []Message) error {
 
 func (l *lease) deliver(all []Message) error {
 	for i := range all {
-		all[i].Partition %= int32(l.topic.partitions)
+		all[i].Partition %= int32(len(l.topic.leaders))
 	}
 	err := l.Send(all)
 	if errors.Is(err, sarama.ErrInvalidTimestamp) { // the topic limits timestamps; a header keeps the original one
@@ -176,7 +176,7 @@ func (w *Writer) take(box *topicWriter, topic string) (*lease, error) {
 		return nil, box.failure
 	}
 	if box.current == nil {
-		w.sleep(time.Until(box.failedAt.Add(retryBackoff)))
+		sleep(w.life, time.Until(box.failedAt.Add(retryBackoff)))
 		box.current, box.failure = w.open(topic)
 	}
 	if box.failure != nil {
@@ -194,7 +194,7 @@ func (w *Writer) open(topic string) (*lease, error) {
 		if err != nil || !t.missing || t.creates == "false" {
 			break
 		}
-		w.sleep(100 * time.Millisecond)
+		sleep(w.life, 100*time.Millisecond)
 		t, err = w.kafka.describe(w.life, topic, true)
 	}
 	if err != nil {
@@ -206,7 +206,7 @@ func (w *Writer) open(topic string) (*lease, error) {
 	if p := t.problem(); p != nil && p.Fatal {
 		return nil, p
 	}
-	if t.partitions == 0 {
+	if len(t.leaders) == 0 {
 		return nil, fmt.Errorf("the dead-letter topic %s has no partition", topic)
 	}
 	return &lease{Producer: w.kafka.producer(w.life, t, false)}, nil
@@ -228,10 +228,10 @@ func (w *Writer) retire(box *topicWriter, l *lease) {
 	})
 }
 
-func (w *Writer) sleep(d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-time.After(d):
-	case <-w.life.Done():
+	case <-ctx.Done():
 	}
 }
 

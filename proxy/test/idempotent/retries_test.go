@@ -304,6 +304,7 @@ func TestBrokerThatIsDownIsLoggedOnce(t *testing.T) {
 	r := NewRigBefore(t, broker, []string{way.Addr()})
 	r.BrokerAddr = r.Addr().String()
 	way.Close()
+	broker.Close()
 	for range 3 {
 		c := r.Dial(t)
 		c.Send(kmsg.NewPtrApiVersionsRequest())

@@ -211,9 +211,49 @@ func (c *followed) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// dialAny connects to the first address that answers. It begins with the one that worked last
-// time.
+// slowBootstrap is how long the bootstrap addresses are tried alone. They come first, since they say which cluster is meant.
+const slowBootstrap = 2 * time.Second
+
+// dialAny connects to a bootstrap address. If these fail or are slow, it also tries the other known brokers.
 func (e *Endpoint) dialAny(ctx context.Context, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
+	const bootstrap = ""
+	all := []string{bootstrap}
+	for _, b := range e.kafka.Cluster.Brokers() {
+		if !slices.Contains(e.kafka.Bootstrap, b.Addr) {
+			all = append(all, b.Addr)
+		}
+	}
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	headStart, endHeadStart := context.WithTimeout(ctx, slowBootstrap)
+	defer endHeadStart()
+	var failure error
+	conn, _, err := upstream.First(ctx, all, 0, func(ctx context.Context, addr string) (conn net.Conn, err error) {
+		if addr == bootstrap {
+			conn, failure = e.dialBootstrap(ctx, dial)
+			if errors.Is(failure, upstream.ErrOncegate) { // a wrong setting must show
+				giveUp()
+			}
+			if failure != nil {
+				endHeadStart()
+			}
+			return conn, failure
+		}
+		select {
+		case <-headStart.Done():
+			return dial(ctx, addr)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	})
+	if err != nil {
+		return nil, failure
+	}
+	return conn, nil
+}
+
+// dialBootstrap connects to the first bootstrap address that answers. It begins with the one that worked last time.
+func (e *Endpoint) dialBootstrap(ctx context.Context, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
 	conn, n, err := upstream.First(ctx, e.kafka.Bootstrap, int(e.first.Load()), dial)
 	if err == nil {
 		e.first.Store(uint32(n))
