@@ -10,7 +10,7 @@ import (
 )
 
 // reported lists the workloads whose results are in docs.
-var reported = []string{"sizes", "connections", "partitions", "producers", "ids", "real", keyCost, deadLetters, payments, sizing}
+var reported = []string{"sizes", "connections", "partitions", "producers", "ids", "real", keyCost, deadLetters, payments, sizing, fleet}
 
 // resultsOf returns the path of a workload's results, without the extension.
 func resultsOf(root, what string) string {
@@ -24,6 +24,7 @@ type lines struct {
 	memory        []memory
 	real          []realRun
 	costs         []costLine
+	fleets        []fleetLine
 }
 
 // readLines reads a file that a run has written.
@@ -61,6 +62,8 @@ func (l *lines) add(line []byte) error {
 		return appendLine(&l.memory, line)
 	case keyCost, deadLetters, payments:
 		return appendLine(&l.costs, line)
+	case fleet:
+		return appendLine(&l.fleets, line)
 	case "real":
 		return appendLine(&l.real, line)
 	default:

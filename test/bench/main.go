@@ -15,6 +15,7 @@
 //	go run ./test/bench deadletters  what dead-letter= costs, without repeats and with a tenth
 //	go run ./test/bench payments     one payment at a time, and full speed, beside real Kafka alone
 //	go run ./test/bench sizing       CPU and memory at fixed rates, with real Kafka
+//	go run ./test/bench fleet        ten idle pods whose rule matches 10, 100 and 1,000 topics
 //	go run ./test/bench all          all of these, into test/results/bench; "all real ids" only those; and then:
 //	go run ./test/bench report       the tables of docs/dev/measurements.md and docs/operating.md
 //	go run ./test/bench retries      by the share of retries
@@ -132,7 +133,7 @@ var workloads = map[string]func(*bench) error{
 	"sharing": (*bench).runSharing,
 	"retries": (*bench).runRetries, "producers": (*bench).runProducers, "real": (*bench).runReal,
 	"ids": (*bench).runIDs, "compare": (*bench).runCompare, keyCost: (*bench).runKeyCost, deadLetters: (*bench).runDeadLetters,
-	payments: (*bench).runPayments, sizing: (*bench).runSizing,
+	payments: (*bench).runPayments, sizing: (*bench).runSizing, fleet: (*bench).runFleet,
 }
 
 // runBench runs one workload. If to is not nil, the run is for the manual.
@@ -153,6 +154,8 @@ func runBench(what string, args []string, to *publication) (err error) {
 		rounds, duration = 5, readingPause
 	case sizing:
 		rounds, duration = 1, 3*readingPause
+	case fleet:
+		rounds, duration = 9, time.Minute // two looks at each idle topic
 	case deadLetters:
 		rounds, duration = 5, 1500*time.Millisecond
 	}

@@ -89,6 +89,7 @@ var pages = map[string]blocks{
 		"connections": {writeConnections, "connections"},
 		"partitions":  {writePartitions, "partitions"},
 		"producers":   {writeProducers, "producers"},
+		fleet:         {writeFleet, fleet},
 		"machines":    {writeMachines, ""},
 	},
 	"../test/results/bench/runs.txt": {"runs": {writeRuns, ""}},
