@@ -87,7 +87,7 @@ func TestSteadyParts(t *testing.T) {
 		`{"id":"a","a.b":{"c":1},"trace_id":"x","try":1}`:                        `json:a\.b`,
 		`{"id":"a","ts":17}`: "",
 	} {
-		if got, err := tableOf(t, value, value).Steady([]string{"json:id"}, Differences{"json:try": InMore}); got != want || err != nil {
+		if got, err := tableOf(t, value, value).Steady([]string{"json:id"}, Differences{"json:try": InMore, "json:created_at": InTimes, "json:meta.ts": InTimes, "json:ts": InTimes}); got != want || err != nil {
 			t.Errorf("%s: got %q, want %q", value, got, want)
 		}
 	}
@@ -103,10 +103,12 @@ func TestSteadyDropsNoField(t *testing.T) {
 		wide + `"total":5`: "more fields than the 16",
 		`"items":[` + item + `,` + item + `,` + item + `]`:    "all that is in json:items",
 		`"a":1,"note":"` + strings.Repeat("long ", 500) + `"`: "json:a+json:note",
+		`"items":[` + item + `]`:                              "all that is in json:items",
+		`"execute_at":1750000000,"lines":[` + item + `]`:      "json:execute_at+json:lines",
 		`"a":1,"coupon":null,"refunds":[]`:                    "json:a+json:coupon+json:refunds",
 	} {
 		value := `{"id":"a","ts":1750000000,` + fields + `}`
-		got, err := tableOf(t, value, value).Steady([]string{"json:id"}, nil)
+		got, err := tableOf(t, value, value).Steady([]string{"json:id"}, Differences{"json:ts": InTimes, "json:items.0.ts": InTimes})
 		if got != want && (got != "" || !strings.Contains(fmt.Sprint(err), want)) {
 			t.Errorf("%.80s: got %q and %v, want %q", value, got, err, want)
 		}

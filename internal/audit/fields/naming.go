@@ -72,6 +72,9 @@ const (
 	minCommon      = 5 // messages
 )
 
+// ofAUser matches addresses, numbers and ids. They are never common, although neighbouring messages may all have one.
+var ofAUser = regexp.MustCompile(`.@|\\x|\d.*\d|[-:]\d`)
+
 // IsFull reports whether Add needs no more messages.
 func (c *Census) IsFull() bool { return len(c.messages) == censusMessages }
 
@@ -86,7 +89,10 @@ func (c *Census) Add(id []byte, o Outline) {
 	c.messages[xxhash.Sum64(id)] = true
 	counted := make(map[uint32]bool)
 	for _, p := range o.pieces {
-		for path := range steps(p.part.Value()) {
+		for path, name := range steps(p.part.Value()) {
+			if ofAUser.MatchString(name) {
+				break
+			}
 			key := uint32(xxhash.Sum64String(path))
 			if !counted[key] && (c.paths[key] > 0 || len(c.paths) < censusPaths) {
 				counted[key] = true

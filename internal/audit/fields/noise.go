@@ -21,10 +21,15 @@ const (
 
 // A Table lets the other values of a column outvote one of an unusual shape. A single value needs these patterns.
 var (
-	timeOfDay = regexp.MustCompile(`^(\d\d:\d\d|(.{0,30}[ T])?\d?\d:\d\d:\d\d([^:].{0,40})?)$`)
+	timeOfDay  = regexp.MustCompile(`^(\d\d:\d\d|(.{0,30}[ T])?\d?\d:\d\d:\d\d([^:].{0,40})?)$`)
+	dotNetTime = regexp.MustCompile(`^(6[34]\d{16}|/Date\(.*\)/)$`)
+	// Jackson writes a time as an array of numbers, or as an object.
+	partOfTime = regexp.MustCompile(`\.(\d|nano|seconds?|epochSecond|minute|hour)$`)
+
 	hexID     = regexp.MustCompile(`[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|^\d*[a-f][\da-f]*$`)
 	ulid      = regexp.MustCompile(`^0[\dA-HJKMNP-TV-Z]{25}$`)
-	indexes   = regexp.MustCompile(`(\.\d)+$`)
+	shortID   = regexp.MustCompile(`^-?[[:xdigit:]]{8,}$`)
+	wholeWord = regexp.MustCompile(`[A-Z][a-z]{2,}|\b[a-z]{3,}\b`)
 )
 
 // noiseOf judges the only value of a column.
@@ -32,23 +37,31 @@ func (t *Table) noiseOf(c *Column, text []byte) noise {
 	const minID, maxID = 16, 100 // a longer text is rather a payload in Base64
 	shape := c.Shape()
 	switch {
-	case c.IsTrace():
+	case c.IsTrace() && !slices.Contains(Words(c.Part), "stack"):
 		return aTrace
 	case len(text) > maxID:
 		return noNoise
-	case t.IsTime(c), timeOfDay.Match(text), (shape == Integer || shape == Code || shape == Time) && namesMoment(c.Part):
+	case t.IsTime(c), timeOfDay.Match(text), !c.namesID && dotNetTime.Match(text):
 		return aTime
-	case shape == Random, len(text) >= minID && (hexID.Match(text) || ulid.Match(text)):
+	case (shape == Integer || shape == Code || shape == Time) && namesMoment(c.Part, text):
+		return aTime
+	case shape == Random && !isMadeOfWords(text), len(text) >= minID && (hexID.Match(text) || ulid.Match(text)):
+		return aRandomID
+	case c.Kind == identity.KindHeader && c.namesID && shortID.Match(text):
 		return aRandomID
 	}
 	return noNoise
 }
 
-// namesMoment reports whether a part has the name of a time. Jackson writes one as an array of numbers.
-func namesMoment(part string) bool {
-	words := Words(indexes.ReplaceAllString(part, ""))
+// isMadeOfWords reports whether a text is a name such as OrderCreatedEventV1.
+func isMadeOfWords(text []byte) bool { return 3*len(wholeWord.ReplaceAll(text, nil)) <= len(text) }
+
+// namesMoment reports whether a part has the name of a time. With a small number, a name such as retryTime is a counter's.
+func namesMoment(part string, text []byte) bool {
+	whole := partOfTime.ReplaceAllString(part, "")
+	words := Words(whole)
 	last := words[len(words)-1]
-	return slices.Contains(timeEnds, last) || strings.HasSuffix(last, "time")
+	return slices.Contains(timeEnds, last) || strings.HasSuffix(last, "time") && (len(text) > 4 || whole != part)
 }
 
 func noiseOfHeader(h identity.Header, recordTime int64) noise {

@@ -125,7 +125,7 @@ func (p piece) marksAlone() bool {
 	case p.noise == aTrace:
 		return false
 	case isHeader(part):
-		return match.LooksLikeCounter(part)
+		return match.LooksLikeCounter(part) || slices.ContainsFunc(Words(part), func(w string) bool { return w == "resent" || w == "republished" })
 	default:
 		return !strings.HasPrefix(part, "protobuf:") || !strings.HasSuffix(part, ".2") || p.noise != aTime
 	}

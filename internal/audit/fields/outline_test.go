@@ -32,7 +32,7 @@ func TestMarks(t *testing.T) {
 	var census Census
 	for n := range 10 {
 		for range 10 { // the copies of one message don't make its keys common
-			census.Add([]byte{byte(n)}, outlineOf(t, fmt.Sprintf(`{"meta":{"round":0},"by":{"user%c":1}}`, 'a'+n)))
+			census.Add([]byte{byte(n)}, outlineOf(t, fmt.Sprintf(`{"meta":{"round":0},"by":{"user%c":1,"a@b":1}}`, 'a'+n)))
 		}
 	}
 	const uuid, plainUUID = "3f2b8c1e-9d4a-4e7b-a1c5-6f0d2e8b7a94", "12345678-1234-4234-8234-123456789abc"
@@ -45,7 +45,12 @@ func TestMarks(t *testing.T) {
 		{`{} | sent=01/31/2026 12:00:00 +00:00`, `{} | sent=01/31/2026 12:00:07 +00:00`, ""},
 		{`{"event":"` + uuid + `"}`, `{"event":"` + plainUUID + `"}`, ""},
 		{`{}`, `{"trace_id":"a"} | traceparent=1 | x-request=` + uuid, ""},
+		{`{"sentAt":{"epochSecond":1750000000,"nano":5}}`, `{"sentAt":{"epochSecond":1750000001,"nano":7}}`, ""},
+		{`{"sent":"/Date(1)/"} | t=638000000000000000 | x-request-id=0a1b2c3d`, `{"sent":"/Date(2)/"} | t=638000000000000001 | x-request-id=12345678`, ""},
 
+		{`{"retryTime":0}`, `{"retryTime":1} | x-resent-at=1750000000`, "header:x-resent-at json:retryTime"},
+		{`{"type":"OrderCreatedEventV1"}`, `{"type":"OrderUpdatedEventV1"}`, "json:type"},
+		{`{"by":{"a@b":1}}`, `{"by":{"a@b":2}}`, "json:by"},
 		{`{"n":1}`, `{"n":1,"reprocess":true}`, "json:reprocess"},
 		{`{"executions":0,"ts":1750000000}`, `{"executions":1,"ts":1750000009}`, "json:executions"},
 		{`{"refunded_at":null}`, `{"refunded_at":1750000000}`, "json:refunded_at"},

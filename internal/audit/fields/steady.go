@@ -9,8 +9,9 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
-// Steady returns a value for a rule's option compare=: the record key and the fields, without the times and traces,
-// the parts in differing, and the parts of the id. An object that has none of these is named as a whole. Steady returns ""
+// Steady returns a value for a rule's option compare=: the record key and the fields, without the traces, the parts
+// in differing, and the parts of the id. A time that no repeat has changed stays, since it may be a due date.
+// An object that has none of these is named as a whole. Steady returns ""
 // if no part is left.
 //
 // A message that differs only in a part that compare= lacks is skipped as a repeat. So if compare= can't have them all,
@@ -18,10 +19,9 @@ import (
 func (t *Table) Steady(id []string, differing Differences) (string, error) {
 	var steady, changing []string
 	for _, c := range t.Columns {
-		_, differs := differing[c.Part]
 		switch {
 		case c.Kind == identity.KindHeader, c.Kind == identity.KindCloudEvents, c.IsContainer():
-		case differs, c.IsTrace(), t.IsTime(c):
+		case t.differs(c, differing), c.IsTrace():
 			changing = append(changing, c.Part)
 		case !slices.Contains(id, c.Part):
 			steady = append(steady, c.Part)
@@ -44,6 +44,8 @@ func (t *Table) Steady(id []string, differing Differences) (string, error) {
 		case slices.Contains(chosen, part):
 		case name != part:
 			return "", cantNameAll(name)
+		case arrayOf(part) != "": // a later message may have more items
+			return "", cantNameAll(arrayOf(part))
 		case len(chosen) == identity.MaxParts:
 			return "", fmt.Errorf("the messages have more fields than the %d that compare= can name", identity.MaxParts)
 		default:
@@ -54,6 +56,32 @@ func (t *Table) Steady(id []string, differing Differences) (string, error) {
 		return "", errors.New("compare= can't name all fields of the messages, as if they have several formats")
 	}
 	return strings.Join(chosen, "+"), nil
+}
+
+// differs reports whether a column is among some differences. The seconds of a time are if its nanoseconds are.
+func (t *Table) differs(c *Column, all Differences) bool {
+	if _, is := all[c.Part]; is || !t.IsTime(c) {
+		return is
+	}
+	for part := range all {
+		if t.IsRare(c) && part == nameOf(c.Part, t.isCommon) {
+			return true
+		}
+		if whole := partOfTime.ReplaceAllString(c.Part, "."); whole != c.Part && strings.HasPrefix(part, whole) {
+			return true
+		}
+	}
+	return false
+}
+
+// arrayOf returns the array into whose first item a path leads, or "".
+func arrayOf(part string) string {
+	for path, name := range steps(part) {
+		if name == "0" {
+			return strings.TrimSuffix(path, ".0")
+		}
+	}
+	return ""
 }
 
 // steadyOmissions returns the parts that compare= needs although they are no columns, sorted.

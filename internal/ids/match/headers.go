@@ -99,7 +99,7 @@ func LooksLikeCounter(header string) bool {
 	}
 	for _, word := range counterWords {
 		if bytes.Contains(letters, []byte(word)) {
-			return true
+			return !bytes.Contains(letters, []byte("max")) // the limit is the same in each attempt
 		}
 	}
 	return false

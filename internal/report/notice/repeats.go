@@ -57,7 +57,7 @@ var (
 	RepeatsDiffer = aboutRepeats.declare(Kind{
 		Text: "some repeats differ from their originals in more than times, traces and random ids",
 		Remedy: "nothing, if they are true repeats. If they are sent again on purpose, make that part of the id, so that they are stored: " +
-			"add a header to IDEMPOTENCY_DELIVERY_HEADERS, or a field that every message has to the rule's identity. Or add it to compare=, so that they count as conflicts",
+			"add a header to IDEMPOTENCY_DELIVERY_HEADERS, or a field that every message has to the rule's identity. Or, if the rule has compare=, add it to the parts there, so that they count as conflicts",
 		Level:  Info,
 		Ends:   RuleChanged | QuietDay,
 		Logged: AsInfo,

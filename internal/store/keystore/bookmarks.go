@@ -34,6 +34,7 @@ type index struct {
 	topic [16]byte
 	terms refill.Terms
 	name  string // "TOPIC:IDENTITY:WINDOW"
+	parts uint64 // a digest of the identity without the delivery headers
 	party refill.Party
 	begun atomic.Int64 // the earliest BegunAt that Bookmarks has last seen
 }
@@ -44,6 +45,7 @@ type index struct {
 func IndexOf(store *Store, t *filling.Topic) filling.Index {
 	identity := xxhash.Sum64String(fmt.Sprintf("%x %t %s", t.Identity, t.IDsBy.Exact, t.IDsBy.Compare))
 	x := &index{backend: store.hidden.(*backend), topic: t.ID, terms: t.Terms, name: fmt.Sprintf("%x:%x:%d", t.ID, identity, t.Window)}
+	x.parts = xxhash.Sum64String(fmt.Sprintf("%d %q %q", t.IDsBy.By, t.IDsBy.Header, t.IDsBy.Parts))
 	x.party = refill.Party{Digests: identity, Window: t.Window, Registry: t.Registry(), Observes: t.Observes}
 	x.begun.Store(math.MaxInt64)
 	return x

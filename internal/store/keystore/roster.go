@@ -11,7 +11,8 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 )
 
-// Each master has a refill.Roster for each topic and identity, named "oncegate:roster:{N}:TOPIC:IDENTITY". A party is entered
+// Each master has a refill.Roster for each topic and identity, named "oncegate:roster:{N}:TOPIC:IDENTITY". IDENTITY leaves out
+// the delivery headers, since a message without any has the same entry under each list. A party is entered
 // before it writes, so a failover never keeps its entries without that.
 //
 // The value is a list of "NAME=NUMBER", separated by spaces. A number only grows, so writers need no order, and several masters'
@@ -78,7 +79,7 @@ func parseRoster(values ...string) (r refill.Roster) {
 }
 
 func (x *index) nameOfRoster(m master) string {
-	return fmt.Sprintf("%sroster:%s:%x:%x", prefix, m.tag, x.topic, x.terms.Identity)
+	return fmt.Sprintf("%sroster:%s:%x:%x", prefix, m.tag, x.topic, x.parts)
 }
 
 // raising returns the command that adds a list to a master's roster. A time must outlast the bookmarks, and the day for which a
@@ -119,8 +120,8 @@ func (x *index) NoteWentBack(ctx context.Context, at int64) error {
 	return err
 }
 
-// checkedWindow returns the window of the last rule with this identity that has checked the topic's writes, or 0. Only an
-// observer needs it.
+// checkedWindow returns the window of the last rule that has checked the topic's writes, or 0. Only an observer needs it.
+// Another identity counts, too, since it may differ only in its delivery headers.
 func (x *index) checkedWindow(ctx context.Context) (int64, error) {
 	if !x.party.Observes {
 		return 0, nil
@@ -131,7 +132,7 @@ func (x *index) checkedWindow(ctx context.Context) (int64, error) {
 	}
 	var since, window int64
 	var identity uint64
-	if _, err := fmt.Sscan(values[0], &since, &identity, &window); err != nil || identity != x.terms.Identity {
+	if _, err := fmt.Sscan(values[0], &since, &identity, &window); err != nil {
 		return 0, nil
 	}
 	return window, nil

@@ -52,7 +52,7 @@ func TestFillingUnderObserveChangesNoEntryOfOthers(t *testing.T) {
 		first := NewRig(t, Sharing(t, server), Ruled(byAmount), func(c *proxy.Config) { c.Keys.Rebuild = isFilled })
 		pay(first, t, "a11")
 		before, _ := onlyEntry(t, clientOf(t, server))
-		trial := keyed.Rule{Parts: "json:id", Compare: "json:at", RejectConflicts: true, Window: week, Observe: true}
+		trial := keyed.Rule{Parts: "json:id", Compare: "json:at", RejectConflicts: true, Window: week, Observe: true, Deliveries: "x-round"}
 		podOn(t, first.Broker, Sharing(t, server), filling, Ruled(trial)).Logged(t, end)
 		if after, life := onlyEntry(t, clientOf(t, server)); after != before || life > time.Hour {
 			t.Errorf("the entry %q has become %q for %v", before, after, life)

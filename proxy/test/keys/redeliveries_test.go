@@ -113,12 +113,16 @@ func TestAdviceAboutACounter(t *testing.T) {
 	const noise = " traceparent=1 x-retry-at=2026-01-31T12:00:00Z x-request=3f2b8c1e-9d4a-4e7b-a1c5-6f0d2e8b7a94"
 	for _, observe := range []bool{false, true} {
 		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.Keys.Rules[0].Observe = observe })
-		for _, headers := range []string{"", " attempts=0", " attempts=\x00\x00", " redelivered=false", noise, noise + " attempts=0 HandledCount=1 x-group=mail"} {
+		for _, headers := range []string{"", " attempts=0", " attempts=\x00\x00", " redelivered=false", " max-retries=3", noise + " attempts=0 HandledCount=1 x-group=mail"} {
 			r.Deliver(t, "a"+headers)
 		}
 		n := r.SaidOnce(t, "looks like a retry counter", "IDEMPOTENCY_DELIVERY_HEADERS")
 		_, others, _ := strings.Cut(n.Remedy, "other headers are: ")
 		Expect(t, "the counter, and the others", n.Detail+"; "+others, "HandledCount; attempts, x-group")
+
+		r = NewRig(t, ByHeader, func(c *proxy.Config) { c.Keys.Rules[0].Observe = observe })
+		r.Deliver(t, "a", "a"+noise)
+		r.SaidOnce(t, "looks like a retry counter", "must not be part of the id")
 	}
 }
 

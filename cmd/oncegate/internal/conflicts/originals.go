@@ -22,8 +22,8 @@ import (
 
 // Limits for one sample. They bound its memory and its processor time.
 const (
-	maxReads = 4
-	maxBytes = 256 << 10 // of its skipped records, but for the last one. Their originals may take four times as much
+	sureReads = 4         // it gets more only while reads are to spare
+	maxBytes  = 256 << 10 // of its skipped records, but for the last one. Their originals may take four times as much
 )
 
 // examination is the work on one sample.
@@ -104,15 +104,15 @@ func (e *examination) readOriginals(ctx context.Context) {
 			p.place = unread
 		}
 	}
-	for reads := range maxReads {
+	for reads := 0; reads < sureReads || e.pace.Tokens() > sureReads; reads++ {
 		left := slices.DeleteFunc(slices.Clone(e.pairs), func(p *pair) bool { return p.place != notAsked })
 		if len(left) == 0 || e.isFull() || reads > 0 && e.pace.Wait(ctx) != nil {
 			break
 		}
-		// One read may bring all of a partition's. The last read is for the newest, since Kafka loses the end of a log first.
+		// One read may bring all of a partition's. The last sure one is for the newest, since Kafka loses the end of a log first.
 		partition := left[rand.N(len(left))].Partition
 		left = slices.DeleteFunc(left, func(p *pair) bool { return p.Partition != partition })
-		if reads == maxReads-1 {
+		if reads == sureReads-1 {
 			left = left[len(left)-1:]
 		}
 		e.readOnce(ctx, left)

@@ -11,7 +11,7 @@ import "slices"
 
 // Party is all Oncegates that fill a topic in the same way. Those with the same Digests and Window share their bookmarks.
 type Party struct {
-	Digests  uint64 // stands for compare= and conflict=
+	Digests  uint64 // stands for compare=, conflict= and the delivery headers
 	Window   int64
 	Registry uint64 // stands for SCHEMA_REGISTRY_URL; 0 if the rule needs none
 	Observes bool

@@ -102,12 +102,17 @@ func (rep *reporter) noticeCounters(batch *records.Batch, id *records.Identity, 
 		if !batch.Record(c.Record, &rec) || slices.EqualFunc(rec.Headers, last, haveOneName) {
 			continue
 		}
+		last = append(last[:0], rec.Headers...)
+		n := notices.Notice{Kind: notice.RetryCounter, Topic: id.Topic, Detail: c.Header, Remedy: noCounterAdvice}
 		if counter, others := candidateHeaders(&rec, id); counter != "" {
-			last = append(last[:0], rec.Headers...)
-			rep.client.Notice(notices.Notice{Kind: notice.RetryCounter, Topic: id.Topic, Detail: counter, Remedy: counterAdvice(others)})
+			n.Detail, n.Remedy = counter, counterAdvice(others)
 		}
+		rep.client.Notice(n)
 	}
 }
+
+const noCounterAdvice = "that header holds a time or a random id, so it must not be part of the id. If each attempt is to be stored, " +
+	"let its sender count them in the header oncegate-again, or exclude the topic from the rule"
 
 func haveOneName(a, b identity.Header) bool { return string(a.Name) == string(b.Name) }
 
