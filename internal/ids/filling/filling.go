@@ -88,12 +88,13 @@ type Config struct {
 
 // Filler fills a store. A nil Filler holds nothing, and knows no topic.
 type Filler struct {
-	cfg     Config
-	kafka   *Kafka
-	log     *zap.Logger
-	wake    chan struct{}
-	readers queue          // see MaxReaders
-	shown   map[doubt]bool // only Run uses it
+	cfg      Config
+	kafka    *Kafka
+	log      *zap.Logger
+	wake     chan struct{}
+	readers  queue // see MaxReaders
+	forStore queue
+	shown    map[doubt]bool // only Run uses it
 
 	mu     sync.Mutex
 	topics map[[16]byte]*topic

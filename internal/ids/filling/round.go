@@ -78,6 +78,12 @@ func (r *round) lead(ctx context.Context, isInHurry bool) error {
 
 // isOwnTurn reports whether this process follows the topic now. One of all is enough.
 func (r *round) isOwnTurn(ctx context.Context) (bool, error) {
+	const places = 2 // a thousand topics at once would take all connections to the store, which would then count as down
+	leave, failure := r.filler.forStore.enter(ctx, places, r.ticket())
+	if failure != nil {
+		return false, failure
+	}
+	defer leave()
 	if r.isIdle {
 		return r.index.TakeLook(ctx, idlePause-quickPause)
 	}
