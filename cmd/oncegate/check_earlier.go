@@ -37,7 +37,7 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 	cluster := upstream.NewCluster(up, upstream.NewDialer(up))
 	context.AfterFunc(ctx, func() { cluster.Run(ctx) }) // by then, Run only closes the connections
 	kafka := &filling.Kafka{Client: &client, Cluster: cluster}
-	var unread, unreadable []string
+	var unread, unreadable, shortened []string
 	for n, rule := range keyRules(cfg.IdempotencyKeys) {
 		for _, seen := range report.Rules[n].Samples {
 			if !rule.Enforced() || seen.WithID == 0 {
@@ -47,6 +47,9 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 			t.ID, _ = kafka.IDOf(ctx, t.Name) // without it, the sample fails
 			t.Window, t.IDsBy = cmp.Or(rule.Window, cfg.IdempotencyWindow).Milliseconds(), rule.Identity(t.ID)
 			t.IDsBy.Topic, t.IDsBy.Registry = t.Name, registry
+			if isShared && hasGoneBack(ctx, cfg, t) {
+				shortened = append(shortened, t.Name)
+			}
 			s, err := kafka.Sample(ctx, t)
 			isLeftOut := isShared && (s.IsCompacted || rule.Precaution == "on")
 			switch {
@@ -62,6 +65,17 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 	}
 	report.EarlierIDs(unread, "set IDEMPOTENCY_REBUILD=on to read them from the topic, or wait for one window")
 	report.EarlierIDs(unreadable, notice.IDsFromBeforeNotRead.Remedy)
+	report.WentBack(shortened)
+}
+
+// hasGoneBack reports whether an Oncegate has lately found a topic's log shorter than before.
+func hasGoneBack(ctx context.Context, cfg *config.Config, t *filling.Topic) bool {
+	shared, err := storeConfig(cfg, zap.NewNop())
+	if err != nil {
+		return false
+	}
+	at, _ := keystore.ProbeWentBack(ctx, shared, t)
+	return time.Since(time.UnixMilli(at)) < filling.LossShownFor
 }
 
 // storeLacksAny reports whether the shared store may lack an id of a sample.

@@ -63,7 +63,7 @@ func (s *shop) awaitVerdict(t *testing.T, level string) {
 func (s *shop) run(t *testing.T, line, want string) {
 	t.Helper()
 	cmd := exec.Command(binary, strings.Fields(line)[1:]...)
-	cmd.Env = []string{s.rule, "UPSTREAM_BROKERS=" + s.cluster.Bootstrap()[0]}
+	cmd.Env = []string{s.rule, "UPSTREAM_BROKERS=" + s.cluster.Bootstrap()[0], "IDEMPOTENCY_STORE=redis://" + s.store.Addr}
 	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
 		t.Errorf("%s: want %q, got %v:\n%s", line, want, err, out)
 	}
@@ -92,6 +92,7 @@ func TestAfterALogWentBack_Slow(t *testing.T) {
 	goBack()
 
 	emptied.awaitVerdict(t, "may_be_lost") // filling notices it without a replay
+	emptied.run(t, "oncegate check kafka", "has gone back")
 	emptied.Terminate(wait.Limit)
 	emptied.store.Do(t, "flushdb")
 	emptied.Restart(t)

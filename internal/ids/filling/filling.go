@@ -234,15 +234,24 @@ func (f *Filler) sorted() []*topic {
 	return sorting.Sorted(maps.Values(f.topics), func(a, b *topic) int { return strings.Compare(a.Name, b.Name) })
 }
 
-// startTopics gives each new topic its goroutine.
+// startEach spreads the first rounds of many topics, which would take the processor from a new pod's first writes.
+const startEach = 10 * time.Millisecond
+
+// startTopics gives each new topic its goroutine. One with a waiting write begins at once.
 func (f *Filler) startTopics(ctx context.Context, running *sync.WaitGroup) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	var next time.Duration
 	for _, t := range f.sorted() {
 		if t.cancel == nil {
 			life, cancel := context.WithCancel(ctx)
 			t.cancel = cancel
-			running.Go(func() { t.run(life) })
+			awaited, delay := t.awaited, next
+			next += startEach
+			running.Go(func() {
+				pause(life, awaited, delay)
+				t.run(life)
+			})
 		}
 	}
 }

@@ -63,8 +63,8 @@ func (r *round) checkEnds(ctx context.Context, bookmarks []int64) error {
 	return nil
 }
 
-// lossShownFor is how long a log that has gone back is shown.
-const lossShownFor = 24 * time.Hour
+// LossShownFor is how long a log that has gone back is shown.
+const LossShownFor = 24 * time.Hour
 
 // doubt is a notice about a topic.
 type doubt struct {
@@ -84,7 +84,7 @@ func (f *Filler) doubts() map[doubt]bool {
 		if t.behindSince != 0 && now()-t.behindSince > refill.MaxWait {
 			all[doubt{t.Name, notice.FillingBehind}] = true
 		}
-		if now()-t.wentBackAt < lossShownFor.Milliseconds() {
+		if now()-t.wentBackAt < LossShownFor.Milliseconds() {
 			all[doubt{t.Name, notice.LogIsShorter}] = true
 		}
 	}

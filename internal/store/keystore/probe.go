@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/filling"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 )
 
@@ -74,6 +75,18 @@ func ProbeIDs(ctx context.Context, cfg Config, ids []refill.ID) ([]*keys.Held, e
 	}
 	defer s.closeClients()
 	return LookUp(ctx, &Store{s}, ids)
+}
+
+// ProbeWentBack returns when a topic's log was last seen to go back, for a store that is not open. It is 0 for never.
+func ProbeWentBack(ctx context.Context, cfg Config, t *filling.Topic) (int64, error) {
+	s, err := openForProbe(ctx, cfg)
+	if err != nil {
+		return 0, err
+	}
+	defer s.closeClients()
+	name := IndexOf(&Store{s}, t).(*index).nameOfRoster(master{tag: "{0}"}) // each master is told
+	values, err := s.execAll(ctx, s.client(), [][]any{{"get", name}})
+	return parseRoster(values...).WentBackAt, err
 }
 
 // openForProbe returns a backend that writes nothing by itself. The caller must call closeClients.

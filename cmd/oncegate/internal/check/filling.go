@@ -13,6 +13,12 @@ func (r *Report) EarlierIDs(topics []string, do string) {
 	reportTopics(topics, r.Note, "the rule does not know the ids of earlier messages in %s, so their repeats are stored again", do)
 }
 
+// WentBack warns of topics whose logs have gone back within the last day.
+func (r *Report) WentBack(topics []string) {
+	reportTopics(topics, r.warnOfUnseen, "the log of %s has gone back within the last day, and its lost messages are skipped when they are sent again",
+		"unless you have done so, follow docs/troubleshooting.md#after-a-disaster")
+}
+
 // checkFilling warns of the topics that IDEMPOTENCY_REBUILD may not read.
 func (c *checker) checkFilling(all []topic) {
 	var hidden []string

@@ -190,7 +190,7 @@ func (r *Report) String() string {
 		list(r.Problems)
 		others = slices.Concat(r.Unconfirmed, others)
 	case len(r.missing) > 0:
-		b.WriteString("Messages may be missing. Oncegate can start, but a rule has skipped conflicts:\n")
+		b.WriteString("Messages may be missing. Oncegate can start, but a rule has skipped messages that their topic may lack:\n")
 		list(r.missing)
 		others = slices.DeleteFunc(others, func(f Fault) bool { return slices.Contains(r.missing, f) })
 		others = slices.Concat(r.Unconfirmed, others)

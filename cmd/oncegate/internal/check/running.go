@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -87,7 +88,7 @@ func (r *Running) problems(quick bool) (all []string) {
 	return append(all, r.Known()...)
 }
 
-// probeAny tries one broker after the other, until one responds.
+// probeAny tries the brokers until one responds. It does not wait for one that hangs.
 func (r *Running) probeAny(ctx context.Context) []string {
 	var addrs []string
 	for _, b := range r.Cluster.Brokers() {
@@ -96,18 +97,25 @@ func (r *Running) probeAny(ctx context.Context) []string {
 	if len(addrs) == 0 {
 		addrs = r.Bootstrap
 	}
-	var err error
-	for _, addr := range addrs {
-		_, err = r.Dialer.Greet(ctx, addr)
-		if err == nil {
-			return nil
-		}
-		if end, _ := ctx.Deadline(); !time.Now().Before(end) {
-			return []string{fmt.Sprintf("the broker at %s has not answered in time; 'oncegate check --strict' waits longer", addr)}
-		}
+	conn, _, err := upstream.First(ctx, addrs, 0, func(ctx context.Context, addr string) (net.Conn, error) {
+		_, err := r.Dialer.Greet(ctx, addr)
+		return greeted{}, err
+	})
+	if err == nil {
+		conn.Close()
+		return nil
 	}
-	return []string{fmt.Sprintf("no broker can be reached, so nothing can be produced: %v", err)}
+	if end, _ := ctx.Deadline(); !time.Now().Before(end) {
+		return []string{fmt.Sprintf("the broker at %s has not answered in time; 'oncegate check --strict' waits longer", addrs[0])}
+	}
+	reason, _, _ := strings.Cut(err.Error(), "\n") // a problem has one line
+	return []string{"no broker can be reached, so nothing can be produced: " + reason}
 }
+
+// greeted stands for the connection that Greet has closed.
+type greeted struct{ net.Conn }
+
+func (greeted) Close() error { return nil }
 
 // probeAll tries each broker, with Oncegate's login if it has one. It also tries the registry.
 func (r *Running) probeAll(ctx context.Context) (problems []string) {
