@@ -88,7 +88,7 @@ func TestFillingAfterAChangeOfCompareWithoutARestart(t *testing.T) {
 	server := redis.Start(t)
 	r := NewRig(t, Sharing(t, server), filling, Ruled(keyed.Rule{Parts: "json:id"}))
 	pay(r, t, "a11")
-	onlyEntry(t, clientOf(t, server))
+	pay(r, t, "b11") // its claim brings the first outcome to the store. One that comes after the change is mended only later
 	rule := *r.RuleStates()[0].Rule
 	rule.Compare, rule.RejectConflicts = byAmount.Compare, true
 	r.SetKeyRules([]keyed.Rule{rule})

@@ -35,6 +35,10 @@ func (s Start) Replaces(bookmark int64) bool {
 	return s.Offset >= 0 && (bookmark == NoBookmark || s.IsTruncated && bookmark > s.End)
 }
 
+// lateOutcomes is about the most ids whose outcomes an Oncegate has yet to send to the store. It writes these without a look at
+// their entries. So a rival may have replaced those of the last early records, too.
+const lateOutcomes = 32 << 10
+
 // Begin returns what becomes of a bookmark. due is the damage for which it must be read again, and now is in nanoseconds.
 func (s Start) Begin(old Bookmark, due Damage, now int64) Bookmark {
 	b := Bookmark{Offset: s.Offset, FirstEnd: s.End, Begun: now, Lack: s.Lack, IsAgain: old.Offset != NoBookmark && !old.IsFirstReading()}
@@ -43,7 +47,7 @@ func (s Start) Begin(old Bookmark, due Damage, now int64) Bookmark {
 	case s.Offset < 0, due == NoDamage:
 		return old
 	case due == SinceBegun:
-		b.Offset, b.Lack = min(old.Offset, max(s.Offset, old.FirstEnd)), old.Lack
+		b.Offset, b.Lack = min(old.Offset, max(s.Offset, old.FirstEnd-lateOutcomes)), old.Lack
 	default:
 		b.Lack = b.Lack.With(old.Lack)
 	}

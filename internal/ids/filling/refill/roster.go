@@ -77,7 +77,7 @@ type Damage uint8
 // The values of Damage.
 const (
 	NoDamage   Damage = iota
-	SinceBegun        // those of the records that have come since the bookmark was begun
+	SinceBegun        // those of the records that have come since about when the bookmark was begun
 	Anywhere
 )
 

@@ -53,13 +53,13 @@ func TestWhoMayWrite(t *testing.T) {
 }
 
 func TestWhereATopicIsReadAgain(t *testing.T) {
-	old, start := Bookmark{Offset: 90, FirstEnd: 70}, Start{Offset: 10, End: 95}
-	for damage, want := range map[Damage]int64{NoDamage: 90, SinceBegun: 70, Anywhere: 10} {
+	old, start := Bookmark{Offset: 90_000, FirstEnd: 70_000}, Start{Offset: 10, End: 95_000}
+	for damage, want := range map[Damage]int64{NoDamage: 90_000, SinceBegun: 70_000 - lateOutcomes, Anywhere: 10} {
 		if b := start.Begin(old, damage, 1); b.Offset != want || b.IsFirstReading() {
 			t.Errorf("damage %d: got %+v", damage, b)
 		}
 	}
-	if b := start.Begin(Bookmark{Offset: 30, FirstEnd: 70}, SinceBegun, 1); b.Offset != 30 || !b.IsFirstReading() {
+	if b := start.Begin(Bookmark{Offset: 30, FirstEnd: 70_000}, SinceBegun, 1); b.Offset != 30 || !b.IsFirstReading() {
 		t.Errorf("during the first reading: got %+v", b)
 	}
 }
