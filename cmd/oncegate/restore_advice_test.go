@@ -66,7 +66,7 @@ func TestAdviceForAnOldConflictStoresItOnce(t *testing.T) {
 	send(sentPayment("a", "1", 5, lastWeek))
 	send(sentPayment("a", "1", 6, lastWeek+1), sentPayment("a", "1", 6, lastWeek+2), sentPayment("a", "1", 6, lastWeek+3))
 	send(sentPayment("a", "1", 7, lastWeek+4), sentPayment("a", "1", 7, lastWeek+5))
-	expectCommand(t, restorePayments+"--conflicts --dry-run", 0, "Unless it was sent again", "!too old")
+	expectCommand(t, restorePayments+"--conflicts --dry-run", 0, "Unless it was sent again", "all conflicts with that id", "!too old")
 	deleteUpTo(t, broker, 1)
 	expectCommand(t, restorePayments+"--conflicts --dry-run", 1, "too old: json:id a,", "--by json:id --id ID\n")
 	expectCommand(t, restorePayments+"--all --id a --dry-run", 0, "into payments: 5\n", "it stores each retry")

@@ -300,7 +300,7 @@ func writeFleet(out io.Writer, all map[string]*lines) error {
 	}
 	load, _, _ := strings.Cut(all[fleet].circumstances.Load, " ")
 	if load != "" {
-		fmt.Fprintf(out, "\nThe machine's load average was %s before this run. On a busy machine, the largest fleet may not come to rest.\n", load)
+		fmt.Fprintf(out, "\nThe machine's load average was %s before this run.\n", load)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func (t *Table) noiseOf(c *Column, text []byte) noise {
 		return aTime
 	case shape == Random && !isMadeOfWords(text), len(text) >= minID && (hexID.Match(text) || ulid.Match(text)):
 		return aRandomID
-	case c.Kind == identity.KindHeader && c.namesID && shortID.Match(text):
+	case c.Kind == identity.KindHeader && shortID.Match(text) && (c.namesID || shape == Code || len(text) >= minID):
 		return aRandomID
 	}
 	return noNoise

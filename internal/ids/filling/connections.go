@@ -34,16 +34,17 @@ const (
 // maxQueueTime is how long a topic queues for a leader. That broker may hang, and its partitions may have other leaders by then.
 const maxQueueTime = 5 * time.Second
 
-var errBusy = errors.New("all connections to the leader are in use")
+var errBusy = errors.New("the leader is slow, or all connections to it are in use")
 
 // asker asks Kafka for one caller.
 type asker struct {
 	*Kafka
-	ticket func() ticket
+	ticket   func() ticket
+	patience time.Duration // for a leader, after which it counts as busy; 0 for the cluster's timeout
 }
 
 // once returns an asker for a caller that has only a few questions.
-func (k *Kafka) once() asker { return asker{k, func() ticket { return ticket{} }} }
+func (k *Kafka) once() asker { return asker{Kafka: k, ticket: func() ticket { return ticket{} }} }
 
 // at calls f with a connection to the broker at addr. It may return errBusy.
 func (k asker) at(ctx context.Context, topic, addr string, f func(*kafkalog.Reader) error) error {
@@ -55,7 +56,20 @@ func (k asker) at(ctx context.Context, topic, addr string, f func(*kafkalog.Read
 		return err
 	}
 	defer leave()
-	return kafkalog.RunAt(ctx, k.Client, k.Cluster, topic, addr, f)
+	began := time.Now()
+	if k.patience > 0 {
+		ctx, cancel = context.WithTimeout(ctx, k.patience)
+		defer cancel()
+	}
+	err = kafkalog.RunAt(ctx, k.Client, k.Cluster, topic, addr, func(log *kafkalog.Reader) error {
+		ask := log.Ask
+		log.Ask = func(_ context.Context, req kmsg.Request) (kmsg.Response, error) { return ask(ctx, req) }
+		return f(log)
+	})
+	if err != nil && k.patience > 0 && time.Since(began) >= k.patience {
+		return errBusy
+	}
+	return err
 }
 
 // atAny calls f with a reader whose requests go to whichever broker answers.

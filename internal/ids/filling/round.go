@@ -55,7 +55,7 @@ func (r *round) ticket() ticket {
 	return t
 }
 
-func (r *round) kafka() asker { return asker{r.filler.kafka, r.ticket} }
+func (r *round) kafka() asker { return asker{Kafka: r.filler.kafka, ticket: r.ticket} }
 
 var errOtherReader = errors.New("another Oncegate reads the topic")
 
@@ -106,7 +106,7 @@ func (r *round) sightingPause() int64 {
 // run returns nil if all bookmarks have reached their ends, whoever has moved them. A partition that fails stops no other.
 func (r *round) run(ctx context.Context) error {
 	needsLacks := r.closesGap || now()-r.sightedAt >= r.sightingPause()
-	if !needsLacks && r.failures == 0 && !r.wasBusy && !r.isInDoubt() {
+	if !needsLacks && r.failures == 0 && r.busyRounds == 0 && !r.isInDoubt() {
 		if isOwn, err := r.isOwnTurn(ctx); !isOwn {
 			return err
 		}
@@ -142,6 +142,12 @@ func (r *round) run(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// Kafka replaces a hanging leader within these rounds. One that is only slow gets more time in each.
+const (
+	leaderPatience  = 3 * time.Second
+	impatientRounds = 3
+)
+
 // survey finds the topic's partitions with their ends, and gives each a bookmark.
 func (r *round) survey(ctx context.Context) (err error) {
 	kafka := r.kafka()
@@ -159,6 +165,11 @@ func (r *round) survey(ctx context.Context) (err error) {
 		return err
 	}
 	mustBegin := func(p *partition) bool { return r.standing.MustReread || refill.MustBegin(bookmarks[p.index], p.end) }
+	// A leader that hangs must not use up the time for which writes wait. The other partitions are read meanwhile, and the
+	// next round may find its successor.
+	if r.closesGap && r.busyRounds < impatientRounds {
+		kafka.patience = leaderPatience + time.Duration(r.busyRounds)*time.Second
+	}
 	kafka.findOffsets(ctx, r.Topic, r.partitions, now()-r.Window, mustBegin)
 	for len(r.learners) < len(r.partitions) {
 		l := &refill.Learner{Window: r.Window, ValuesAreOld: r.valuesAreOld, TrustsOrder: !r.filler.isShared()}

@@ -155,3 +155,14 @@ func TestTheBrokersTimeBeginsTheWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestAWriteOutwaitsTheElectionAfterAHangingLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(1, 3, time.Second)
+		f.leader.Store(hangingBroker)
+		time.AfterFunc(9*time.Second, func() { f.leader.Store(1) })
+		if waited := write(f.startPod(t), only); !f.topics[only].isRead() {
+			t.Errorf("after %v, the write went on before the topic was read", waited)
+		}
+	})
+}

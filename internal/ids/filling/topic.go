@@ -83,9 +83,9 @@ type topic struct {
 	valuesAreOld bool
 	policyAt     time.Time // when its cleanup.policy was last asked for
 	lastEpoch    uint64
-	failures     int  // of rounds, in a row
-	misses       int  // the same for errGone
-	wasBusy      bool // the last round has ended with errBusy
+	failures     int // of rounds, in a row
+	misses       int // the same for errGone
+	busyRounds   int // that have ended with errBusy since the last success
 	shown        *notice.Kind
 	unreadable   sync.Map // the kinds of notices about its records that were given
 }
@@ -119,9 +119,12 @@ func (t *topic) run(ctx context.Context) {
 
 // endRound records the result of a round, and returns how long the topic pauses.
 func (t *topic) endRound(r *round, err error) time.Duration {
-	t.wasBusy = errors.Is(err, errBusy)
-	if t.wasBusy { // nothing has failed, so writes still wait
+	if errors.Is(err, errBusy) { // nothing has failed, so writes still wait
+		t.busyRounds++
 		return quickPause
+	}
+	if err == nil {
+		t.busyRounds = 0
 	}
 	if errors.Is(err, ErrYields) {
 		t.update(func() { t.left, t.behindSince = nil, 0 })

@@ -132,14 +132,11 @@ func TestDialEndsWithItsContext(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	// The context ends once the login has begun. The broker answers only after the test.
-	over := make(chan struct{})
-	t.Cleanup(func() { close(over) })
+	// The context ends once the login has begun. The broker never answers.
 	k := fake.Start(t)
 	k.Control(func(kmsg.Request) (kmsg.Response, error, bool) {
 		cancel()
-		k.SleepControl(func() { <-over })
-		return nil, nil, false
+		return nil, nil, true // kfake can deadlock if it is closed while it puts a request to sleep
 	})
 	cfg, _ := configFor()
 	cfg.SASL = sasl.Config{Mechanism: sasl.Plain, User: "u", Password: sasl.FixedSecret("p")}

@@ -71,7 +71,7 @@ func (f *restoreFlags) adviseOnOldLetters(stdout io.Writer, r restore.Result) {
 	fmt.Fprintln(stdout, "Only if your consumer's records show that this message never arrived, also not with another id, put it back:")
 	fmt.Fprintf(stdout, "  %s\n", f.restoreCommand()+flagText("by", f.identity().String())+f.sinceFlag()+id)
 	if f.conflicts {
-		fmt.Fprintln(stdout, "If that puts back 0, since the topic has another message with the id, take the time of the message's last dead letter from 'oncegate find':")
+		fmt.Fprintln(stdout, "If that puts back 0, since the topic has another message with the id, take the time of that conflict's last dead letter, not a repeat's, from 'oncegate find':")
 		fmt.Fprintf(stdout, "  %s --all%s --since TIME --dry-run\n", f.restoreCommand(), id)
 	}
 }
@@ -105,7 +105,10 @@ func (f *restoreFlags) adviseAfterDryRun(stdout io.Writer, r restore.Result) {
 			"Only if your consumers lack these messages, and none was sent again with another id, run it without --dry-run. Otherwise choose with --id.\n", r.Replacing)
 	case f.conflicts && f.ids == nil:
 		fmt.Fprintln(stdout, "Decide for each conflict. Unless it was sent again with another id, put it back: replace --dry-run by --id and its id.")
+		if r.Restored > 1 {
+			fmt.Fprintln(stdout, "But --id puts back all conflicts with that id. If an id is listed twice, and only one of its conflicts is missing, send that one again with a new id instead.")
+		}
 	default:
-		fmt.Fprintln(stdout, "If none of them was sent again with another id, run it without --dry-run. Otherwise choose with --id and --since.")
+		fmt.Fprintln(stdout, "If none of them was sent again with another id, or put back before Kafka deleted it, run it without --dry-run. Otherwise choose with --id and --since.")
 	}
 }
