@@ -31,7 +31,7 @@ func TestAHealthyPageAndKafkaDown(t *testing.T) {
 	for minute, ids := range [][]int{{1, 2, 3, 4, 5}, {1, 3, 6}} { // the second batch has no single offset
 		batch := &raw.Batch{Topic: "payments", PID: -1, Epoch: -1, First: -1}
 		for _, id := range ids {
-			batch.Values = append(batch.Values, fmt.Appendf(nil, `{"id":%d,"amount":10,"minute":%d}`, id, minute))
+			batch.Values = append(batch.Values, fmt.Appendf(nil, `{"id":%d,"amount":10,"sent_at":"12:0%d"}`, id, minute))
 		}
 		if _, err := c.Ask(raw.Request(batch)); err != nil {
 			t.Fatal(err)
@@ -39,6 +39,7 @@ func TestAHealthyPageAndKafkaDown(t *testing.T) {
 	}
 	b.do(chromedp.Navigate(page))
 	b.until("the figures add up", `/Protected[^]*Duplicates stopped\s+2\s[^]*2 repeats skipped by a rule\s+New messages\s+6\s[^]*Messages\s+8\s+New id, stored\s+6\s+Known id, skipped\s+2/.test(document.body.innerText)`)
+	b.until("the repeats are compared", `/2 repeats were compared with their originals: no difference/.test(document.body.innerText)`)
 	b.until("there is no advice", `!/What to do|notice|restore/.test(document.body.innerText)`)
 	b.until("the limits take one sentence", `(p => p.innerText.length < 120 && p.querySelector('a').href === location.origin + '/unseen.html')(document.querySelector('.unseen'))`)
 	b.checkLooks("healthy")
