@@ -118,5 +118,8 @@ bench: ## all measurements of docs/dev/measurements.md, half an hour; updates it
 bench-filling: ## what IDEMPOTENCY_REBUILD costs with a shared store, 9 minutes
 	$(TEST) -timeout 30m -run '^$$' -bench Filling -benchtime 1x ./test/stores -full
 
+bench-repeats: ## what the sample of repeats costs, beside the binary REFERENCE; 2 minutes
+	$(TEST) -run '^$$' -bench Repeats -benchtime 1x ./test/stores -full -reference "$(REFERENCE)"
+
 bench-compare: ## compares this tree with the revision REV by benchstat: Go benchmarks and whole proxies, in turns; 3 minutes
 	$(GO) run ./test/bench compare -rounds 10 -revision $(REV)

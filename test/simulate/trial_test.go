@@ -41,6 +41,7 @@ func tried(seed uint64) plan {
 		p.keys.sites++
 		for i := range p.clients {
 			p.clients[i].site++
+			p.clients[i].roams = false
 		}
 	}
 	p.keys.trial = trial
