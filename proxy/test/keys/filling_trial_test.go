@@ -112,17 +112,20 @@ func TestFillingReadsAgainWithTheRightRegistry(t *testing.T) {
 		http.Error(w, `{"error_code":40403,"message":"Schema not found"}`, http.StatusNotFound)
 	}))
 	t.Cleanup(empty.Close)
-	before, store := NewRig(t), Sharing(t, redis.Start(t))
+	before, server := NewRig(t), redis.Start(t)
+	store, client := Sharing(t, server), clientOf(t, server)
 	payment := []byte("\x00\x00\x00\x00\x01\x02a")
 	before.SendBatch(t, &kgo.Record{Value: payment})
-	fetches := countFetches(before.Broker)
+	var last string // a bookmark says when its reading has begun
 	for step, c := range []struct {
 		registry *schemas
-		reads    int32
-	}{{&schemas{url: empty.URL}, 1}, {&schemas{url: empty.URL}, 0}, {newSchemas(t), 1}, {newSchemas(t), 0}} {
+		reads    bool
+	}{{&schemas{url: empty.URL}, true}, {&schemas{url: empty.URL}, false}, {newSchemas(t), true}, {newSchemas(t), false}} {
 		r := podOn(t, before.Broker, store, c.registry.byAvro(t), filling)
 		awaitWhole(t, r)
-		Expect(t, fmt.Sprint("reads in step ", step), fetches.Swap(0), c.reads)
+		bookmark := client.Get(t.Context(), client.Keys(t.Context(), "oncegate:read:*:0").Val()[0]).Val()
+		Expect(t, fmt.Sprint("a new reading in step ", step), bookmark != last, c.reads)
+		last = bookmark
 		r.Shutdown(t.Context())
 	}
 	podOn(t, before.Broker, store, newSchemas(t).byAvro(t), filling).SendBatch(t, &kgo.Record{Value: payment})
