@@ -80,7 +80,9 @@ func CreateTopic(t testing.TB, client *kgo.Client, name string, partitions int32
 func Produce(t testing.TB, client *kgo.Client, records ...*kgo.Record) {
 	t.Helper()
 	for _, r := range records {
-		if err := client.ProduceSync(Context(t), r).FirstErr(); err != nil {
+		// franz-go keeps a record's first context. A record that is sent again would have what is left of that deadline.
+		r.Context = Context(t)
+		if err := client.ProduceSync(r.Context, r).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
