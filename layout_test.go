@@ -55,7 +55,7 @@ var allowed = map[string]string{
 	"internal/config/properties":          "",
 	"internal/config/secrets":             "",
 	"internal/ids/compared":               "",
-	"internal/ids/filling":                "identity kafkalog pace records refill",
+	"internal/ids/filling":                "identity kafkalog pace records refill leaders progress",
 	"internal/ids/filling/pace":           "",
 	"internal/ids/filling/refill":         "compared keys replay",
 	"internal/ids/identity":               "origin",
@@ -65,8 +65,9 @@ var allowed = map[string]string{
 	"internal/ids/sizing":                 "keys",
 	"internal/kafka/frame":                "",
 	"internal/kafka/kafkaerr":             "",
-	"internal/kafka/kafkalog":             "emulate pool resolver",
+	"internal/kafka/kafkalog":             "emulate pool resolver leaders",
 	"internal/kafka/kafkalog/lockstep":    "",
+	"internal/kafka/leaders":              "",
 	"internal/kafka/produceerr":           "",
 	"internal/kafka/records":              "compared identity keys match replay stamp",
 	"internal/kafka/resolver":             "",
@@ -74,6 +75,7 @@ var allowed = map[string]string{
 	"internal/kafka/versions":             "",
 	"internal/kafka/wire":                 "",
 	"internal/printable":                  "",
+	"internal/progress":                   "",
 	"internal/recent":                     "",
 	"internal/sorting":                    "",
 	"internal/report/counts":              "",
@@ -125,7 +127,7 @@ var allowed = map[string]string{
 	"proxy/topics":                        "topics",
 	"proxy/windows":                       "dedup windows",
 	"proxy/writers":                       "writers",
-	"upstream":                            "backoff certs dial kafkalog pool resolver sasl emulator",
+	"upstream":                            "backoff certs dial kafkalog pool resolver sasl emulator leaders",
 	"upstream/internal/dial":              "certs sasl",
 	"upstream/internal/emulator":          "emulate kafkalog records",
 	"upstream/internal/sasl":              "oauth secrets",
@@ -137,7 +139,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "proxy/internal/writer/core"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

@@ -39,6 +39,7 @@ type Cluster struct {
 	started       time.Time
 	links         links
 	watch         watchlist
+	leaders       leaderTable
 	guarded       atomic.Bool // see Guarded
 	leaseRefused  atomic.Bool // the last broker has given no producer id, so another is asked next
 	staleMetadata atomic.Bool // Refresh was called since the last refresh
@@ -71,6 +72,7 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 		started: time.Now(),
 		links:   links{inUse: make(map[string]chan struct{})},
 		watch:   watchlist{topics: make(map[string]*watched)},
+		leaders: leaderTable{topics: newKnownTopics()},
 	}
 	return c
 }
@@ -96,6 +98,7 @@ func (c *Cluster) Move(id string) {
 	c.mu.Lock()
 	c.id, c.brokers = id, nil
 	c.mu.Unlock()
+	c.leaders.forget()
 	c.links.trim(0)
 	c.refreshSoon()
 }

@@ -12,60 +12,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/leaders"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 
 // NoteLeaders records the leaders of a watched topic, from a Metadata response that the caller has received.
 func (c *Cluster) NoteLeaders(topic string, t *kmsg.MetadataResponseTopic) {
-	c.watch.setLeaders(topic, leadersOf(t))
-}
-
-func leadersOf(t *kmsg.MetadataResponseTopic) map[int32]int32 {
-	leaders := make(map[int32]int32, len(t.Partitions))
-	for _, p := range t.Partitions {
-		leaders[p.Partition] = p.Leader
-	}
-	return leaders
+	told := kafkalog.LeadersIn(t)
+	c.watch.setLeaders(topic, told)
+	c.leaders.change(topic, func(k *leaders.Known) { k.Note(told) })
 }
 
 // leaderAddr asks for the address of a partition's leader. It is often called after a fault, so it asks
 // another broker each time. The response updates all known leaders of the topic.
-func (c *Cluster) leaderAddr(topic string, index int32) (addr string, err error) {
-	r, err := askSoon(c, nextBroker, func(ctx context.Context, l *link) (*kmsg.MetadataResponse, error) {
-		r, err := l.metadata(ctx, AboutTopics(withClusterID, []string{topic}))
-		if err == nil && len(r.Brokers) == 0 {
-			err = errNoBrokers
-		}
-		return r, err
-	})
-	if err == nil && len(r.Topics) == 1 && r.Topics[0].ErrorCode == 0 {
-		c.NoteLeaders(topic, &r.Topics[0])
+func (c *Cluster) leaderAddr(topic string, index int32) (string, error) {
+	found, err := c.lookUp(c.life, nextBroker, leaders.Question{Topic: topic})
+	switch {
+	case err != nil:
+	case index < 0 || int(index) >= len(found.Leaders):
+		err = sarama.ErrUnknownTopicOrPartition
+	case found.AddrOf(index) == "":
+		err = sarama.ErrLeaderNotAvailable
+	default:
+		return found.AddrOf(index), nil
 	}
-	if err == nil {
-		addr, err = leaderIn(r, index)
-	}
-	if err != nil {
-		return "", fmt.Errorf("can't find out the leader of %s/%d: %w", topic, index, err)
-	}
-	return addr, nil
-}
-
-// leaderIn returns the address of a partition's leader from a response about one topic.
-func leaderIn(r *kmsg.MetadataResponse, index int32) (string, error) {
-	if len(r.Topics) != 1 {
-		return "", sarama.ErrIncompleteResponse
-	}
-	t := &r.Topics[0]
-	leader, ok := leadersOf(t)[index]
-	if !ok {
-		return "", cmp.Or(sarama.KError(t.ErrorCode), sarama.ErrUnknownTopicOrPartition)
-	}
-	for _, b := range r.Brokers {
-		if b.NodeID == leader {
-			return addrOf(&b), nil
-		}
-	}
-	return "", sarama.ErrLeaderNotAvailable
+	return "", fmt.Errorf("can't find out the leader of %s/%d: %w", topic, index, err)
 }
 
 // logOf returns a log that asks for the leader and opens a new connection each time. It is for rare work.
@@ -74,13 +45,23 @@ func (c *Cluster) logOf(topic string, index int32) kafkalog.Log {
 }
 
 // Leaders returns the way to the partitions' leaders, for reading their logs.
-func (c *Cluster) Leaders() kafkalog.Brokers { return leaderBrokers{c} }
+func (c *Cluster) Leaders() kafkalog.Brokers { return leaderBrokers{c, c.dialer.cfg.ClientID} }
 
 // leaderBrokers implements kafkalog.Brokers.
-type leaderBrokers struct{ c *Cluster }
+type leaderBrokers struct {
+	c        *Cluster
+	clientID string // for RoundTrip
+}
+
+func (b leaderBrokers) As(clientID string) kafkalog.Brokers { return leaderBrokers{b.c, clientID} }
+
+func (b leaderBrokers) LookUp(ctx context.Context, q leaders.Question) (leaders.Topic, error) {
+	return b.c.lookUp(ctx, lastBroker, q)
+}
 
 func (b leaderBrokers) KnownLeader(topic string, index int32) (id int32, addr string, ok bool) {
-	if b.c.Guarded() || b.c.watch.isStale(topic) {
+	known := b.c.leaders.get(topic)
+	if b.c.Guarded() || known.IsInDoubt || len(known.Leaders) == 0 {
 		return 0, "", false
 	}
 	id, ok = b.c.Leader(topic, index)
@@ -99,7 +80,9 @@ func (b leaderBrokers) FindLeader(topic string, index int32) (string, error) {
 	return b.c.leaderAddr(topic, index)
 }
 
-func (b leaderBrokers) MarkStale(topic string) { b.c.watch.markStale(topic) }
+func (b leaderBrokers) MarkStale(topic string) {
+	b.c.leaders.change(topic, func(k *leaders.Known) { k.IsInDoubt = true })
+}
 
 func (b leaderBrokers) Timeout() time.Duration { return 2 * b.c.cfg.DialTimeout }
 
@@ -108,7 +91,7 @@ func (b leaderBrokers) Dial(ctx context.Context, addr string) (net.Conn, error) 
 }
 
 func (b leaderBrokers) RoundTrip(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
-	resp, err := b.c.dialer.roundTrip(ctx, conn, req)
+	resp, err := b.c.dialer.roundTripAs(ctx, conn, b.clientID, req)
 	if err != nil {
 		return nil, dial.Reason(err)
 	}

@@ -73,6 +73,11 @@ func (d *Dialer) logLack(conn net.Conn, lack *versions.Lack) {
 // The broker may have been upgraded since it was asked. So it is asked again before a request is refused, and after it has
 // closed a connection.
 func (d *Dialer) roundTrip(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
+	return d.roundTripAs(ctx, conn, d.cfg.ClientID, req)
+}
+
+// roundTripAs is roundTrip with another client id.
+func (d *Dialer) roundTripAs(ctx context.Context, conn net.Conn, clientID string, req kmsg.Request) (kmsg.Response, error) {
 	offered := d.offers.of(conn)
 	if key := kmsg.Key(req.Key()); key != kmsg.ApiVersions && !offered.Serves(key, req.GetVersion()) {
 		resp, err := d.askVersions(ctx, conn)
@@ -85,7 +90,7 @@ func (d *Dialer) roundTrip(ctx context.Context, conn net.Conn, req kmsg.Request)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := dial.RoundTrip(ctx, conn, d.cfg.ClientID, req)
+	resp, err := dial.RoundTrip(ctx, conn, clientID, req)
 	if dial.Closed(err) {
 		d.offers.set(conn, nil)
 	}

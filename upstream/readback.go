@@ -25,7 +25,7 @@ func (c *Cluster) Topics() (map[string][]int32, error) {
 		if t.ErrorCode != 0 || t.Topic == nil || t.IsInternal {
 			continue
 		}
-		c.recordTopic(*t.Topic, t.TopicID, leadersOf(&t))
+		c.recordTopic(*t.Topic, &t)
 		for _, p := range t.Partitions {
 			all[*t.Topic] = append(all[*t.Topic], p.Partition)
 		}

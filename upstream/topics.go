@@ -51,7 +51,7 @@ func addrOf(b *kmsg.MetadataResponseBroker) string {
 func (c *Cluster) learnTopics(topics []kmsg.MetadataResponseTopic) {
 	for _, t := range topics {
 		if t.ErrorCode == 0 && t.Topic != nil {
-			c.recordTopic(*t.Topic, t.TopicID, leadersOf(&t))
+			c.recordTopic(*t.Topic, &t)
 		}
 	}
 }
@@ -134,10 +134,10 @@ func (c *Cluster) Compacts(topic string) (bool, error) {
 }
 
 // recordTopic records the leaders of a topic, and passes its id to the function set by OnTopics.
-func (c *Cluster) recordTopic(name string, id [16]byte, leaders map[int32]int32) {
-	c.watch.setLeaders(name, leaders)
+func (c *Cluster) recordTopic(name string, t *kmsg.MetadataResponseTopic) {
+	c.NoteLeaders(name, t)
 	if c.onTopic != nil {
-		c.onTopic(name, id)
+		c.onTopic(name, t.TopicID)
 	}
 }
 

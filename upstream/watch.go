@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
+	"github.com/oncegate/oncegate/internal/kafka/leaders"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
@@ -27,9 +28,8 @@ type watchlist struct {
 }
 
 type watched struct {
-	used    atomic.Int64    // the round of the last use
-	leaders map[int32]int32 // by partition; guarded by the list's mu
-	stale   bool            // a connection to one of them has failed since then; guarded by the list's mu
+	used    atomic.Int64     // the round of the last use
+	leaders []leaders.Leader // by partition, as they were last told; guarded by the list's mu
 }
 
 // Watch makes the next refreshes ask for the topic's id and leaders. That ends after four refresh
@@ -88,36 +88,24 @@ func (c *Cluster) use(t *watched) {
 func (c *Cluster) Leader(topic string, index int32) (id int32, ok bool) {
 	c.watch.mu.RLock()
 	defer c.watch.mu.RUnlock()
-	if t := c.watch.topics[topic]; t != nil {
-		c.use(t)
-		id, ok = t.leaders[index]
+	t := c.watch.topics[topic]
+	if t == nil {
+		return 0, false
 	}
-	return id, ok
+	c.use(t)
+	if index < 0 || int(index) >= len(t.leaders) {
+		return 0, false
+	}
+	return t.leaders[index].ID, true
 }
 
 // setLeaders records the leaders of a topic, if it is on the list.
-func (w *watchlist) setLeaders(name string, leaders map[int32]int32) {
+func (w *watchlist) setLeaders(name string, told leaders.Topic) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if t := w.topics[name]; t != nil {
-		t.leaders, t.stale = leaders, false
+		t.leaders = told.Leaders
 	}
-}
-
-// markStale records that the leaders of a topic may be out of date.
-func (w *watchlist) markStale(name string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if t := w.topics[name]; t != nil {
-		t.stale = true
-	}
-}
-
-func (w *watchlist) isStale(name string) bool {
-	w.mu.RLock()
-	defer w.mu.RUnlock()
-	t := w.topics[name]
-	return t != nil && t.stale
 }
 
 // due starts a refresh, and returns the topics to ask for. Unused topics stay on the list with their

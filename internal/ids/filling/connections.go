@@ -3,13 +3,15 @@ package filling
 import (
 	"context"
 	"errors"
+	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/progress"
 )
 
 // Kafka asks the brokers about topics, over Oncegate's own connections.
@@ -21,8 +23,13 @@ type Kafka struct {
 	}
 
 	forAny     queue
-	forLeaders sync.Map    // a *queue for each address
-	wasNoUse   atomic.Bool // the last answer of any broker was, so another is asked next
+	forLeaders sync.Map // a *leaderQueue for each address
+}
+
+// leaderQueue holds the topics that wait for a connection to one broker.
+type leaderQueue struct {
+	queue
+	answers progress.Watch
 }
 
 // Brokers admit only so many connections in a second. With each queue's place for a waiting write, one broker gets at most eight.
@@ -31,8 +38,9 @@ const (
 	placesAtLeader = 4
 )
 
-// maxQueueTime is how long a topic queues for a leader. That broker may hang, and its partitions may have other leaders by then.
-const maxQueueTime = 5 * time.Second
+// maxQueueSilence is how long a topic queues for a leader that answers nobody. That broker may hang, and its partitions may have
+// other leaders by then. While it answers, topics keep their places: a new round would only add requests.
+const maxQueueSilence = 5 * time.Second
 
 var errBusy = errors.New("the leader is slow, or all connections to it are in use")
 
@@ -40,7 +48,7 @@ var errBusy = errors.New("the leader is slow, or all connections to it are in us
 type asker struct {
 	*Kafka
 	ticket   func() ticket
-	patience time.Duration // for a leader, after which it counts as busy; 0 for the cluster's timeout
+	patience time.Duration // for each answer of a leader, after which it counts as busy; 0 for the cluster's timeout
 }
 
 // once returns an asker for a caller that has only a few questions.
@@ -48,43 +56,64 @@ func (k *Kafka) once() asker { return asker{Kafka: k, ticket: func() ticket { re
 
 // at calls f with a connection to the broker at addr. It may return errBusy.
 func (k asker) at(ctx context.Context, topic, addr string, f func(*kafkalog.Reader) error) error {
-	q, _ := k.forLeaders.LoadOrStore(addr, new(queue))
-	queueing, cancel := context.WithTimeoutCause(ctx, maxQueueTime, errBusy)
-	leave, err := q.(*queue).enter(queueing, placesAtLeader, k.ticket())
+	found, _ := k.forLeaders.LoadOrStore(addr, new(leaderQueue))
+	q := found.(*leaderQueue)
+	queueing, cancel := q.answers.Limit(ctx, maxQueueSilence, errBusy)
+	leave, err := q.enter(queueing, placesAtLeader, k.ticket())
 	cancel()
 	if err != nil {
 		return err
 	}
 	defer leave()
-	began := time.Now()
-	if k.patience > 0 {
-		ctx, cancel = context.WithTimeout(ctx, k.patience)
-		defer cancel()
-	}
-	err = kafkalog.RunAt(ctx, k.Client, k.Cluster, topic, addr, func(log *kafkalog.Reader) error {
-		ask := log.Ask
-		log.Ask = func(_ context.Context, req kmsg.Request) (kmsg.Response, error) { return ask(ctx, req) }
-		return f(log)
-	})
-	if err != nil && k.patience > 0 && time.Since(began) >= k.patience {
+	v := &visit{Brokers: k.Cluster.Leaders(), patience: k.patience, answers: &q.answers, silentSince: time.Now()}
+	err = kafkalog.RunAt(ctx, k.Client, v, topic, addr, f)
+	if err != nil && k.patience > 0 && time.Since(v.silentSince) >= k.patience {
 		return errBusy
 	}
 	return err
 }
 
-// atAny calls f with a reader whose requests go to whichever broker answers.
+// visit is one use of a connection to a leader. It limits the time for each answer, and notes when one comes.
+type visit struct {
+	kafkalog.Brokers
+	patience    time.Duration // see asker
+	answers     *progress.Watch
+	silentSince time.Time
+}
+
+func (v *visit) Timeout() time.Duration {
+	if v.patience > 0 {
+		return min(v.patience, v.Brokers.Timeout())
+	}
+	return v.Brokers.Timeout()
+}
+
+func (v *visit) RoundTrip(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error) {
+	resp, err := v.Brokers.RoundTrip(ctx, conn, req)
+	if err == nil {
+		v.silentSince = time.Now()
+		v.answers.Note()
+	}
+	return resp, err
+}
+
+// atAny calls f with a reader whose requests go to whichever broker answers. A broker that has just started may lack a
+// topic. So if f returns errGone or a broker's error code, it is called once more, with another broker.
 func (k asker) atAny(ctx context.Context, topic string, f func(*kafkalog.Reader) error) error {
 	leave, err := k.forAny.enter(ctx, placesAtAny, k.ticket())
 	if err != nil {
 		return err
 	}
 	defer leave()
-	ask := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-		return kafkalog.AskAny(ctx, k.Cluster, req, k.wasNoUse.Swap(false))
+	try := func(another bool) error {
+		ask := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+			return kafkalog.AskAny(ctx, k.Cluster, req, another)
+		}
+		return f(&kafkalog.Reader{Topic: topic, Ask: ask})
 	}
-	err = f(&kafkalog.Reader{Topic: topic, Ask: ask})
-	if err != nil {
-		k.wasNoUse.Store(true)
+	err = try(false)
+	if _, isRefusal := kafkaerr.Code(err); isRefusal || err == errGone {
+		return try(true)
 	}
 	return err
 }

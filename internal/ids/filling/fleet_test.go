@@ -28,6 +28,8 @@ type fleet struct {
 	epoch     atomic.Uint64
 	// edit may change a response. It is set before the first pod starts.
 	edit func(resp kmsg.Response, isOfLeader bool)
+	// onWitness is called before a witness is asked for the leaders.
+	onWitness atomic.Pointer[func()]
 
 	dials, requests, storeCalls atomic.Int64
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -46,43 +45,54 @@ func metadata(ctx context.Context, log *kafkalog.Reader, topics ...kmsg.Metadata
 }
 
 // topics returns the ids of those of some topics that exist. Without names, it returns all.
-func (k asker) topics(ctx context.Context, names ...string) (map[string][16]byte, error) {
+func (k asker) topics(ctx context.Context, names ...string) (all map[string][16]byte, err error) {
+	err = k.atAny(ctx, "", func(log *kafkalog.Reader) (err error) {
+		all, err = topicsAt(ctx, log, names)
+		return err
+	})
+	return all, err
+}
+
+// topicsAt is topics for one broker.
+func topicsAt(ctx context.Context, log *kafkalog.Reader, names []string) (map[string][16]byte, error) {
 	var asked []kmsg.MetadataRequestTopic
 	for _, name := range names {
 		asked = append(asked, kmsg.MetadataRequestTopic{Topic: &name})
 	}
+	resp, err := metadata(ctx, log, asked...)
+	if err != nil {
+		return nil, err
+	}
 	all := make(map[string][16]byte)
-	return all, k.atAny(ctx, "", func(log *kafkalog.Reader) error {
-		resp, err := metadata(ctx, log, asked...)
-		if err != nil {
-			return err
+	for _, t := range resp.Topics {
+		if t.ErrorCode == wire.None && t.Topic != nil && !t.IsInternal {
+			all[*t.Topic] = t.TopicID
 		}
-		for _, t := range resp.Topics {
-			if t.ErrorCode == wire.None && t.Topic != nil && !t.IsInternal {
-				all[*t.Topic] = t.TopicID
-			}
-		}
-		return nil
-	})
+	}
+	return all, nil
 }
 
-// Gone returns those of some topics that a broker does not know by these ids. One that has just started may be wrong, so the
-// next call then asks another.
-func (k *Kafka) Gone(ctx context.Context, ids map[string][16]byte) (gone []string) {
+// Gone returns those of some topics that the brokers don't know by these ids.
+func (k *Kafka) Gone(ctx context.Context, ids map[string][16]byte) []string {
 	if len(ids) == 0 {
 		return nil
 	}
-	all, err := k.once().topics(ctx, slices.Sorted(maps.Keys(ids))...)
-	if err != nil {
+	missing := maps.Clone(ids)
+	err := k.once().atAny(ctx, "", func(log *kafkalog.Reader) error {
+		all, err := topicsAt(ctx, log, slices.Sorted(maps.Keys(missing)))
+		if err != nil {
+			return err
+		}
+		maps.DeleteFunc(missing, func(name string, id [16]byte) bool { return all[name] == id })
+		if len(missing) > 0 {
+			return errGone
+		}
+		return nil
+	})
+	if err != errGone {
 		return nil
 	}
-	for name, id := range ids {
-		if all[name] != id {
-			gone = append(gone, name)
-			k.wasNoUse.Store(true)
-		}
-	}
-	return gone
+	return slices.Sorted(maps.Keys(missing))
 }
 
 func (k asker) compacts(ctx context.Context, topic string) (isCompacted, isKnown bool, err error) {
@@ -104,47 +114,6 @@ func (k asker) retention(ctx context.Context, topic string) (int64, error) {
 		return ms, err
 	}
 	return -1, err
-}
-
-// partitions returns a topic's partitions with their leaders, by their index.
-func (k asker) partitions(ctx context.Context, t *Topic) (all []partition, err error) {
-	err = k.atAny(ctx, t.Name, func(log *kafkalog.Reader) (err error) {
-		all, err = describe(ctx, log, t)
-		return err
-	})
-	return all, err
-}
-
-func describe(ctx context.Context, log *kafkalog.Reader, t *Topic) ([]partition, error) {
-	resp, err := metadata(ctx, log, kmsg.MetadataRequestTopic{Topic: &t.Name})
-	if err != nil {
-		return nil, err
-	}
-	if len(resp.Topics) != 1 {
-		return nil, sarama.ErrIncompleteResponse
-	}
-	topic := &resp.Topics[0]
-	switch code := topic.ErrorCode; {
-	case code != wire.None && code != wire.UnknownTopicOrPartition:
-		return nil, sarama.KError(code)
-	case topic.TopicID != t.ID || len(topic.Partitions) == 0:
-		return nil, errGone
-	}
-	addrs, leaders := make(map[int32]string), make(map[int32]string)
-	for _, b := range resp.Brokers {
-		addrs[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-	}
-	for _, p := range topic.Partitions {
-		leaders[p.Partition] = addrs[p.Leader]
-	}
-	all := make([]partition, len(topic.Partitions))
-	for i := range int32(len(all)) {
-		all[i] = partition{index: i, leader: leaders[i], start: -1}
-		if leaders[i] == "" {
-			all[i].err = sarama.ErrLeaderNotAvailable
-		}
-	}
-	return all, nil
 }
 
 // findOffsets sets the end of each partition, or its error. Where needsStart says so, it also sets the offset of a time.
@@ -171,8 +140,7 @@ func (k asker) findOffsets(ctx context.Context, t *Topic, all []partition, since
 
 // askLeader is findOffsets for the partitions of one leader.
 func askLeader(ctx context.Context, log *kafkalog.Reader, t *Topic, all []*partition, since int64, needsStart func(*partition) bool) error {
-	// A leader that still has a deleted topic of this name would give the new one its ids.
-	if _, err := describe(ctx, log, t); err != nil {
+	if err := checkTopicID(ctx, log, t); err != nil {
 		return err
 	}
 	// After an election, the high watermark can lie before acknowledged records. But some services tell nothing else.

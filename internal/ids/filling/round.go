@@ -151,7 +151,7 @@ const (
 // survey finds the topic's partitions with their ends, and gives each a bookmark.
 func (r *round) survey(ctx context.Context) (err error) {
 	kafka := r.kafka()
-	if r.partitions, err = kafka.partitions(ctx, r.Topic); err != nil {
+	if r.partitions, err = kafka.partitions(ctx, r.Topic, r.needsWitness()); err != nil {
 		return err
 	}
 	if err := r.checkPolicy(ctx, kafka); err != nil {
@@ -171,6 +171,9 @@ func (r *round) survey(ctx context.Context) (err error) {
 		kafka.patience = leaderPatience + time.Duration(r.busyRounds)*time.Second
 	}
 	kafka.findOffsets(ctx, r.Topic, r.partitions, now()-r.Window, mustBegin)
+	if err := r.dropFormerLeaders(ctx, bookmarks); err != nil {
+		return err
+	}
 	for len(r.learners) < len(r.partitions) {
 		l := &refill.Learner{Window: r.Window, ValuesAreOld: r.valuesAreOld, TrustsOrder: !r.filler.isShared()}
 		// The memory reads only once, and there an id from the future counts as just stored. A shared store would bring back each that has ended.

@@ -35,7 +35,7 @@ func (k *Kafka) IDOf(ctx context.Context, name string) ([16]byte, error) {
 
 // Sample reads a few ids of a topic's window.
 func (k *Kafka) Sample(ctx context.Context, t *Topic) (s Sample, err error) {
-	all, err := k.once().partitions(ctx, t)
+	all, err := k.once().partitions(ctx, t, false)
 	if err != nil {
 		return s, err
 	}

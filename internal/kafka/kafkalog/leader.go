@@ -10,6 +10,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafka/leaders"
 	"github.com/oncegate/oncegate/internal/socket/pool"
 )
 
@@ -35,7 +36,10 @@ type Brokers interface {
 	KnownLeader(topic string, index int32) (id int32, addr string, ok bool)
 	// FindLeader asks the brokers for the address of a partition's leader.
 	FindLeader(topic string, index int32) (addr string, err error)
-	// MarkStale records that the known leaders of a topic may be out of date.
+	// LookUp asks the brokers for all leaders of a topic. It creates no topic. If they don't have the one that is meant, the
+	// error is their code for it, or sarama.ErrUnknownTopicOrPartition.
+	LookUp(ctx context.Context, q leaders.Question) (leaders.Topic, error)
+	// MarkStale records that the known leaders of a topic may be out of date. Two brokers are then asked for them.
 	MarkStale(topic string)
 	// Timeout returns how long Dial may take, and any request other than Produce.
 	Timeout() time.Duration
@@ -43,6 +47,8 @@ type Brokers interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 	// RoundTrip sends a request and returns the response.
 	RoundTrip(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error)
+	// As returns the same brokers, with another client id for RoundTrip.
+	As(clientID string) Brokers
 	// IsDialError reports whether err means that connecting has failed.
 	IsDialError(err error) bool
 	// IsClosed reports whether err means that a connection has ended.
