@@ -87,7 +87,8 @@ var allowed = map[string]string{
 	"internal/socket/ports":               "",
 	"internal/store/deadletter":           "counts identity kafkalog",
 	"internal/store/journal":              "frame keys stamp",
-	"internal/store/keystore":             "certs compared filling keys refill replay sizing",
+	"internal/store/keystore":             "certs compared filling flow keys refill replay sizing",
+	"internal/store/keystore/flow":        "",
 	"proxy":                               "budget clock cold counts credentials deadletter dedup endpoint journal keyed listen login match notices receipts peer produce relay retries roster sizing stats step upstream windows writers",
 	"proxy/budget":                        "budget",
 	"proxy/frame":                         "frame",
@@ -139,7 +140,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "proxy/internal/writer/core"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

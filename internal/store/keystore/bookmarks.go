@@ -106,12 +106,15 @@ type pipeliner interface{ Pipeline() redis.Pipeliner }
 
 // exec sends some commands, and returns their first error. Unlike send, it never makes the store count as down.
 func (s *backend) exec(ctx context.Context, to pipeliner, add func(redis.Pipeliner)) ([]redis.Cmder, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout())
-	defer cancel()
 	pipe := to.Pipeline()
 	add(pipe)
-	cmds, err := pipe.Exec(ctx)
-	if _, isAnswer := err.(redis.Error); !isAnswer {
+	cmds := pipe.Cmds()
+	p, err := s.enter(ctx, refilling, len(cmds))
+	if err != nil {
+		return cmds, err
+	}
+	defer p.leave()
+	if err := p.run(ctx, to, cmds); !isAnswer(err) {
 		return cmds, err
 	}
 	for _, cmd := range cmds {
@@ -208,6 +211,29 @@ func (x *index) swapReader(ctx context.Context, value string, d time.Duration, n
 		return "", err
 	}
 	return was[0], nil
+}
+
+// stayLead renews the reader's entry, if it is that of the process ARGV[2].
+const stayLead = `local was = redis.call('GET', KEYS[1]) or ''
+if string.match(was, '%S*$') == ARGV[2] then redis.call('SET', KEYS[1], was, 'PX', ARGV[1]) end
+return ''`
+
+// keepLead keeps this process the topic's reader until stop is called. It is for a wait for the store: another reader would be
+// no faster, and would send the same ids once more.
+func (x *index) keepLead(ctx context.Context) (stop func()) {
+	stopped := make(chan struct{})
+	go func() {
+		for ticks := time.Tick(leadTime / 4); ; {
+			select {
+			case <-stopped:
+				return
+			case <-ticks:
+				renew := []any{"eval", stayLead, 1, prefix + "reader:" + x.name, leadTime.Milliseconds(), x.process}
+				_, _ = x.execAll(ctx, x.client(), [][]any{renew}) // otherwise another reader takes over
+			}
+		}
+	}()
+	return func() { close(stopped) }
 }
 
 func (x *index) Lead(ctx context.Context, since int64, isInHurry bool) (otherSince int64, err error) {

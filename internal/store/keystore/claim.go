@@ -28,19 +28,28 @@ type Batch struct {
 	LeavesSummary bool
 	// IsFilled says that lost ids are read from the topic, so the caller must learn of a loss at once; see EpochOf.
 	IsFilled bool
+
+	epoch uint64 // see ClaimedIn
+	asked int    // the store was asked for no record from this index on
 }
+
+// ClaimedIn returns the store's epoch when it began to answer a batch's claim.
+func ClaimedIn(b *Batch) uint64 { return b.epoch }
 
 // extraPendingTTL is how much longer a pending id is kept than a stored one. It must be kept for as long as the
 // brokers remember the slot's producer id, which is a day.
 const extraPendingTTL = 24 * time.Hour
 
-// Claim claims the ids of some batches, in one round trip. If it fails, Batch.Unsure says
+// request is the claim of one id.
+type request struct {
+	batch *Batch
+	i     int // the index of its record
+	at    int // the index of its first command
+}
+
+// Claim claims the ids of some batches. If it fails, Batch.Unsure says
 // whether ids may be pending in a batch's slot.
 func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
-	type request struct {
-		batch *Batch
-		i     int
-	}
 	size := 0
 	for _, b := range batches {
 		size += len(b.Records)
@@ -52,6 +61,7 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	var repeats []repeat
 	for _, b := range batches {
 		b.Held = make([]keys.Held, len(b.Records))
+		b.epoch, b.asked = s.epoch.number.Load(), 0
 		s.near.lookUp(b)
 		first := newFirstMarks(b.Records)
 		for i := range b.Records {
@@ -77,42 +87,9 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	if err := s.down.Load(); err != nil {
 		return *err
 	}
-	var updates []*update
-	if s.updatesCanWait() {
-		defer s.flushSoon()
-	} else {
-		updates = s.takeUpdates(max(maxCommands, len(requests)))
-	}
 	claims := newSetList()
 	defer claims.release()
-	send := s.send
-	if batches[0].IsFilled {
-		send = s.sendWatchfully
-	}
-	err := send(ctx, updates, func(pipe redis.Pipeliner) {
-		var current *Batch
-		var claim string
-		var plain, ttl any // each conversion to any would allocate
-		var names texts
-		names.Grow(len(requests) * nameLen)
-		for n := range requests {
-			q := &requests[n]
-			if q.batch != current {
-				current, claim = q.batch, pending(q.batch.Slot, q.batch.At)
-				plain, ttl = claim, milliseconds(s.window(current.Window)+extraPendingTTL)
-				addSummary(ctx, pipe, current)
-			}
-			r, value := &current.Records[q.i], plain
-			if r.IsExact() {
-				value = pendingAs(claim, r)
-			}
-			pipe.Process(ctx, noRetry{claims.set(ctx, names.name(r.Key), value, "nx", "get", "px", ttl)})
-		}
-	})
-	for n := range requests {
-		q := &requests[n]
-		q.batch.Unsure = q.batch.Unsure || err != nil || claims.all[n].Err() == redis.Nil
-	}
+	err := s.sendClaims(ctx, requests, claims)
 	if err != nil {
 		s.noteUnanswered(batches)
 		return err
@@ -140,6 +117,68 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 		b.Unsure = false
 	}
 	return nil
+}
+
+// sendClaims sends a command for each request, which it takes from claims. It sets Unsure if a batch may have claimed an id.
+func (s *backend) sendClaims(ctx context.Context, requests []request, claims *setList) error {
+	p, err := s.enter(ctx, claiming, len(requests))
+	if err != nil {
+		return err
+	}
+	defer p.leave()
+	var updates []*update
+	switch {
+	case s.updatesCanWait():
+		defer s.flushSoon()
+	case len(requests) <= laneSizes[0]:
+		updates = s.takeUpdatesFor(requests)
+	default: // as many as it will cause, so that they don't pile up
+		for range (len(requests) - 1) / maxCommands {
+			if err := p.send(ctx, s.takeUpdates(maxCommands), nil); err != nil {
+				return err
+			}
+		}
+		updates = s.takeUpdates(maxCommands)
+	}
+	pipe, checkEpoch := s.client().Pipeline(), func() {}
+	s.appendClaims(ctx, pipe, requests, claims)
+	if requests[0].batch.IsFilled {
+		checkEpoch = s.watchEpoch(ctx, pipe)
+	}
+	ahead := sizeOf(updates)
+	err = p.send(ctx, updates, pipe.Cmds())
+	if err == nil {
+		checkEpoch()
+	}
+	for n, q := range requests {
+		if ahead+q.at < p.sent {
+			q.batch.epoch, q.batch.asked = p.epoch, q.i+1
+			q.batch.Unsure = q.batch.Unsure || err != nil || claims.all[n].Err() == redis.Nil
+		}
+	}
+	return err
+}
+
+func (s *backend) appendClaims(ctx context.Context, pipe redis.Pipeliner, requests []request, claims *setList) {
+	var current *Batch
+	var claim string
+	var plain, ttl any // each conversion to any would allocate
+	var names texts
+	names.Grow(len(requests) * nameLen)
+	for n := range requests {
+		q := &requests[n]
+		q.at = pipe.Len()
+		if q.batch != current {
+			current, claim = q.batch, pending(q.batch.Slot, q.batch.At)
+			plain, ttl = claim, milliseconds(s.window(current.Window)+extraPendingTTL)
+			addSummary(ctx, pipe, current)
+		}
+		r, value := &current.Records[q.i], plain
+		if r.IsExact() {
+			value = pendingAs(claim, r)
+		}
+		pipe.Process(ctx, noRetry{claims.set(ctx, names.name(r.Key), value, "nx", "get", "px", ttl)})
+	}
 }
 
 // firstMarks finds the first record with each Mark. It is a hash table with linear probing, since a

@@ -53,20 +53,19 @@ func EpochOf(store *Store) (epoch uint64, isUp bool) {
 	return s.epoch.number.Load(), s.down.Load() == nil
 }
 
-// sendWatchfully is send for commands whose answers count only in the current epoch. A server can be emptied without a break
-// of any connection, so it also reads the heartbeat. In a cluster, that would involve each master, and is left to watch.
-func (s *backend) sendWatchfully(ctx context.Context, updates []*update, addCommands func(redis.Pipeliner)) error {
+// watchEpoch is for a pipeline whose answers count only in the current epoch. A server can be emptied without a break of any
+// connection, so it adds a command that reads the heartbeat. In a cluster, that would involve each master, and is left to watch.
+//
+// The result must be called once the pipeline is answered.
+func (s *backend) watchEpoch(ctx context.Context, pipe redis.Pipeliner) (check func()) {
 	confirmed := s.epoch.heartbeat.Load()
 	if confirmed == 0 || s.isNode.Load() {
-		return s.send(ctx, updates, addCommands)
+		return func() {}
 	}
-	var heartbeat *redis.StringCmd
-	err := s.send(ctx, updates, func(pipe redis.Pipeliner) {
-		addCommands(pipe)
-		heartbeat = pipe.Get(ctx, s.single.heartbeat)
-	})
-	if count, _ := heartbeat.Int64(); err == nil && count < confirmed {
-		s.epoch.miss(confirmed)
+	heartbeat := pipe.Get(ctx, s.single.heartbeat)
+	return func() {
+		if count, _ := heartbeat.Int64(); count < confirmed {
+			s.epoch.miss(confirmed)
+		}
 	}
-	return err
 }

@@ -25,6 +25,7 @@ type share struct {
 }
 
 func (x *index) Add(ctx context.Context, c *refill.Chunk) error {
+	defer x.keepLead(ctx)()
 	masters, err := x.masters(ctx)
 	if err != nil {
 		return err

@@ -22,13 +22,18 @@ func (s *backend) Joined(ctx context.Context, slots []keys.Slot) []bool {
 	responses := make([]*redis.StringCmd, len(slots))
 	answered := false
 	if s.down.Load() == nil {
-		err := s.sendWatchfully(ctx, nil, func(pipe redis.Pipeliner) {
+		var checkEpoch func()
+		err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
 			for i, slot := range slots {
 				responses[i] = redis.NewStringCmd(ctx, "get", nameOfSlot(slot))
 				pipe.Process(ctx, responses[i])
 			}
+			checkEpoch = s.watchEpoch(ctx, pipe)
 		})
 		answered = err == nil
+		if answered {
+			checkEpoch()
+		}
 	}
 	joined := make([]bool, len(slots))
 	for i, response := range responses {

@@ -1,6 +1,7 @@
 package keystore
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -51,7 +52,12 @@ func (s *backend) dropConnections() { s.generation.Add(1) }
 
 func (s *backend) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	if s.cfg.Network != nil {
-		return s.cfg.Network(ctx, addr)
+		conn, err := s.cfg.Network(ctx, addr)
+		if err != nil {
+			s.patience.noteError(err)
+			return nil, err
+		}
+		return &patientConn{Conn: conn, server: addr, patience: s.patience}, nil
 	}
 	l, err := s.connect(ctx, addr)
 	if err != nil {
@@ -60,24 +66,32 @@ func (s *backend) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	return l, nil
 }
 
-func (s *backend) connect(ctx context.Context, addr string) (*link, error) {
-	if s.cfg.TLS == nil {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-		if err != nil {
+func (s *backend) connect(ctx context.Context, addr string) (l *link, err error) {
+	defer func() { s.patience.noteError(err) }()
+	socket, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, err
+	}
+	var conn net.Conn = &patientConn{Conn: socket, server: addr, patience: s.patience}
+	if s.cfg.TLS != nil {
+		if conn, err = s.handshake(ctx, conn, addr); err != nil {
+			socket.Close()
 			return nil, err
 		}
-		return &link{conn, conn.(syscall.Conn), false, s.generation.Load(), &s.generation}, nil
 	}
+	return &link{conn, socket.(syscall.Conn), s.cfg.TLS != nil, s.generation.Load(), &s.generation}, nil
+}
+
+func (s *backend) handshake(ctx context.Context, plain net.Conn, addr string) (net.Conn, error) {
 	host, _, _ := net.SplitHostPort(addr)
 	cfg, err := s.cfg.TLS.ConfigInCluster(host, hostsOf(s.cfg.Addresses))
 	if err != nil {
 		return nil, err
 	}
-	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	return &link{conn, conn.(*tls.Conn).NetConn().(syscall.Conn), true, s.generation.Load(), &s.generation}, nil
+	cfg = cfg.Clone()
+	cfg.ServerName = cmp.Or(cfg.ServerName, host)
+	conn := tls.Client(plain, cfg)
+	return conn, conn.HandshakeContext(ctx)
 }
 
 func hostsOf(addrs []string) []string {

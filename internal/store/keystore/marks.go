@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/ids/replay"
 )
 
@@ -19,6 +20,8 @@ type Partition struct {
 	Topic [16]byte
 	Index int32
 }
+
+func partitionOf(slot keys.Slot) Partition { return Partition{slot.Topic, slot.Partition} }
 
 func nameOfMark(in Partition, recordKey uint64) string {
 	return fmt.Sprintf("%sold:%x:%d:%x", prefix, in.Topic, in.Index, recordKey)
@@ -66,7 +69,7 @@ func appendMarks(ctx context.Context, pipe redis.Pipeliner, u *update) {
 // ChangeMarks sends some changes of marks. Closings follow within a moment. For openings, the channel is closed once the store
 // has them, or is down. They then wait for its return.
 func (s *backend) ChangeMarks(in Partition, all []replay.Change, window time.Duration) <-chan struct{} {
-	u := update{marks: all, until: time.Now().Add(s.window(window))}
+	u := update{in: in, marks: all, until: time.Now().Add(s.window(window))}
 	for _, c := range all {
 		u.names = append(u.names, nameOfMark(in, c.RecordKey))
 	}
@@ -120,21 +123,20 @@ func (s *backend) ReadMarks(ctx context.Context, all []MarkQuery) error {
 type OwnMarks func() ([]MarkQuery, time.Duration)
 
 // restoreMarks writes the marks of this process to a server, if the server lacks them.
-func (s *backend) restoreMarks(ctx context.Context, conn *redis.Conn) error {
-	own := s.ownMarks.Load()
+func (r *restoration) restoreMarks(ctx context.Context) error {
+	own := r.store.ownMarks.Load()
 	if own == nil {
 		return nil
 	}
 	all, window := (*own)()
 	for some := range slices.Chunk(all, maxCommands) {
-		pipe := conn.Pipeline()
+		pipe := r.conn.Pipeline()
 		for _, q := range some {
 			m := &q.Mark
 			value := fmt.Sprintf(markFormat, m.Open, m.End, m.Newer, m.Last[0], m.Last[1], m.By.ProducerID, m.By.Epoch, m.By.Sequence)
-			pipe.SetNX(ctx, nameOfMark(q.In, q.RecordKey), value, s.window(window))
+			pipe.SetNX(ctx, nameOfMark(q.In, q.RecordKey), value, r.store.window(window))
 		}
-		_, err := pipe.Exec(ctx)
-		if _, refused := err.(redis.Error); err != nil && !refused { // a node of a cluster refuses the marks of other nodes
+		if err := r.permit.run(ctx, r.conn, pipe.Cmds()); err != nil && !isAnswer(err) { // a node of a cluster refuses the marks of other nodes
 			return err
 		}
 	}

@@ -1,26 +1,22 @@
 package keystore
 
 import (
-	"context"
 	"fmt"
 	"math"
 	"sync"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"go.uber.org/zap"
-
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/ids/compared"
-	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
 // nearKey is an id that this process has stored, or has found in the log. Its window counts from its claim, so it expires no later
 // than in the store.
 type nearKey struct {
-	key   keys.Key
-	at    keys.Place
-	until int64 // in milliseconds
+	key    keys.Key
+	at     keys.Place
+	until  int64  // in milliseconds
+	number uint64 // a newer id has a higher one
 }
 
 // nearBytes is how much of Config.Bytes is set aside for each id. An id needs less than half of that, even
@@ -51,15 +47,24 @@ func (c *nearCache) untilOf(number uint64) *int64 { return &c.until[number%uint6
 
 func (c *nearCache) isOwnOf(number uint64) *bool { return &c.isOwn[number%uint64(len(c.isOwn))] }
 
-// add adds ids that expire at until, in milliseconds.
-func (c *nearCache) add(all []keys.Stored, until int64, isOwn bool) {
+// add adds ids that expire at until, in milliseconds. It returns the number of the first.
+func (c *nearCache) add(all []keys.Stored, until int64, isOwn bool) (first uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	first = c.keys.Next()
 	for i := range all {
 		*c.untilOf(c.keys.Next()) = until
 		*c.isOwnOf(c.keys.Next()) = isOwn
 		c.keys.Add(all[i].Key, all[i].Place)
 	}
+	return first
+}
+
+// next returns the number that the next id gets.
+func (c *nearCache) next() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.keys.Next()
 }
 
 // lookUp sets Held for the records of a batch that are known to be stored.
@@ -101,47 +106,9 @@ func (s *backend) nearKeys() []nearKey {
 	all := make([]nearKey, 0, c.keys.Next()-number)
 	c.keys.Each(number, func(key keys.Key, at keys.Place) {
 		if until := *c.untilOf(number); now < until {
-			all = append(all, nearKey{key, at, until})
+			all = append(all, nearKey{key, at, until, number})
 		}
 		number++
 	})
 	return all
-}
-
-// maxCommands is how many commands are sent at a time.
-const maxCommands = 1000
-
-// restoreNearCache writes the ids of the near cache to a server, if the server lacks them.
-func (s *backend) restoreNearCache(ctx context.Context, conn *redis.Conn) error {
-	all := s.nearKeys()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*s.timeout()) // there may be many
-	defer cancel()
-	if err := s.restoreMarks(ctx, conn); err != nil { // first, since an id without its mark could leave a wrong last value
-		return err
-	}
-	var missing int
-	for len(all) > 0 {
-		pipe := conn.Pipeline()
-		for _, n := range all[:min(maxCommands, len(all))] {
-			if left := time.Until(time.UnixMilli(n.until)); left >= time.Millisecond {
-				pipe.SetNX(ctx, nameOf(n.key), stored(n.at), left)
-			}
-		}
-		cmds, err := pipe.Exec(ctx)
-		if _, refused := err.(redis.Error); err != nil && !refused { // a node of a cluster refuses the ids of other nodes
-			return err
-		}
-		for _, cmd := range cmds {
-			if added, ok := cmd.(*redis.BoolCmd); ok && added.Val() {
-				missing++
-			}
-		}
-		all = all[min(maxCommands, len(all)):]
-	}
-	if missing > 0 {
-		s.restored.Add(uint64(missing))
-		s.lost.Store(true)
-		notice.StoreLostIDs.Log(s.cfg.Log, zap.Int("keys", missing))
-	}
-	return nil
 }

@@ -91,12 +91,11 @@ func ProbeWentBack(ctx context.Context, cfg Config, t *filling.Topic) (int64, er
 
 // openForProbe returns a backend that writes nothing by itself. The caller must call closeClients.
 func openForProbe(ctx context.Context, cfg Config) (s *backend, err error) {
-	s = &backend{cfg: cfg}
-	s.near, err = newNear(0)
+	cfg.Bytes = 0
+	s, err = newBackend(cfg)
 	if err != nil {
 		return nil, err
 	}
-	s.silences = newSilences(s.connect, s.timeout())
 	s.first = s.newClient(cfg.Cluster, s.onConnectCheckOnly)
 	if err := s.first.Info(ctx, "server").Err(); err != nil {
 		s.closeClients()

@@ -19,30 +19,37 @@ import (
 // its id stays pending; when the record comes again, Oncegate finds out whether it is stored. If it is one
 // of the other commands, send returns the refusal, but the store does not count as down.
 func (s *backend) send(ctx context.Context, updates []*update, addCommands func(redis.Pipeliner)) error {
+	pipe := s.client().Pipeline()
+	addCommands(pipe)
+	p, err := s.enter(ctx, updating, sizeOf(updates)+pipe.Len())
+	if err != nil {
+		s.requeue(updates)
+		return err
+	}
+	defer p.leave()
+	return p.send(ctx, updates, pipe.Cmds())
+}
+
+// send is backend.send for a caller that is in its lane.
+func (p *permit) send(ctx context.Context, updates []*update, others []redis.Cmder) error {
+	s := p.store
 	pipe, sets := s.client().Pipeline(), newSetList()
 	defer sets.release()
 	for _, u := range updates {
 		s.appendUpdate(ctx, pipe, sets, u)
 	}
-	updateCount := pipe.Len()
-	addCommands(pipe)
-	within, cancel := context.WithTimeout(ctx, s.timeout())
-	defer cancel()
-	cmds, err := pipe.Exec(within)
+	cmds := append(pipe.Cmds(), others...)
+	err := p.run(ctx, s.client(), cmds)
 	if err == redis.Nil || isFinal(err) {
 		err = temporaryError(cmds)
-		if err == nil {
-			s.noteRefusal(cmds[:updateCount])
-			return s.noteRefusal(cmds[updateCount:])
-		}
 	}
 	if err == nil {
-		return nil
+		s.confirm(updates)
+		s.noteRefusal(pipe.Cmds())
+		return s.noteRefusal(others)
 	}
-	s.mu.Lock()
-	s.pendingUpdates = append(updates, s.pendingUpdates...)
-	s.mu.Unlock()
-	if ctx.Err() != nil { // the client has gone
+	s.requeue(updates)
+	if ctx.Err() != nil || errors.Is(err, errDown) { // the client has gone, or another call has failed first
 		return err
 	}
 	if isTooOld(err) {

@@ -18,11 +18,11 @@ import (
 
 // unconnected returns a Store with room for 16 keys in its near cache. It can't send anything.
 func unconnected(t *testing.T) *backend {
-	near, err := newNear(0)
+	s, err := newBackend(Config{Window: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &backend{cfg: Config{Window: time.Hour}, near: near}
+	return s
 }
 
 // settleAs records that a broker has stored the records of a batch that was claimed at Batch.At.
@@ -65,7 +65,8 @@ func TestWhoSetsKeysWithoutALook(t *testing.T) {
 		"somebody else":      {foreign: true, want: []string{"eval 60000", "eval 60000"}},
 		"exact records":      {exact: true, want: []string{"set 60000", "set 60000"}},
 		"an old claim":       {inKafka: 30 * time.Second, want: []string{"eval 60000", "eval 60000"}},
-		"late news":          {waits: 10 * time.Second, want: []string{"eval 50000", "eval 50000"}},
+		"a slow store":       {waits: 10 * time.Second, want: []string{"set 50000", "set 50000"}},
+		"late news":          {waits: 30 * time.Second, want: []string{"eval 30000", "eval 30000"}},
 		"after the window":   {waits: 2 * time.Minute, want: []string{"eval 1", "eval 1"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -89,7 +89,7 @@ func TestNodeOfAClusterGoes_Slow(t *testing.T) {
 func TestSilenceEnds(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t, "--requirepass", "secret")
-	s := newSilences((&backend{}).connect, 200*time.Millisecond)
+	s := newSilences(unconnected(t).connect, 200*time.Millisecond)
 	defer s.stop()
 	conn, err := s.dial(t.Context(), "tcp", server.Addr)
 	if err != nil {

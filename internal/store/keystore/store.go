@@ -3,8 +3,8 @@
 //
 // The store only says which slot an id belongs to. It is no lock, so nobody waits for an Oncegate that hangs.
 //
-// The store holds one string for each id (see value.go). Claims take one round trip. Their outcomes
-// are sent with or after the next claims, or within a second.
+// The store holds one string for each id (see value.go). A claim takes one round trip, unless the store is
+// slow (see lanes.go). Its outcome is sent with or after the next claims, or within a second.
 package keystore
 
 import (
@@ -49,7 +49,7 @@ type Config struct {
 	Network func(ctx context.Context, addr string) (net.Conn, error)
 	// Pause is the time between two attempts of a command; 0 for a random backoff. It is set in simulations.
 	Pause time.Duration
-	// Timeout is how long a response may take; 0 for two seconds. It is set in tests.
+	// Timeout is how long a server may be silent; 0 for two seconds. It is set in tests.
 	Timeout time.Duration
 }
 
@@ -60,6 +60,8 @@ type backend struct {
 	found atomic.Pointer[redis.ClusterClient] // see adoptCluster
 	near  *nearCache
 
+	lanes    lanes
+	patience *patience
 	silences *silences
 
 	epoch    epoch
@@ -67,10 +69,11 @@ type backend struct {
 	ownMarks atomic.Pointer[OwnMarks]
 
 	mu             sync.Mutex
-	pendingUpdates []*update     // not sent yet
-	unanswered     []*Batch      // see noteUnanswered
-	unansweredIDs  int           // the number of their records
-	wake           chan struct{} // see flushSoon
+	pendingUpdates []*update        // not sent yet
+	unconfirmed    map[*update]bool // those, and the ones on their way, if the near cache has their ids
+	unanswered     []*Batch         // see noteUnanswered
+	unansweredIDs  int              // the number of their records
+	wake           chan struct{}    // see flushSoon
 
 	process     string        // a random name for this process, used in the names of its heartbeats
 	single      *shard        // the server of first; nil if first is a cluster client
@@ -101,23 +104,35 @@ type backend struct {
 	ended chan struct{}
 }
 
-// defaultTimeout is how long a response of the store may take.
+// defaultTimeout is how long a server may be silent while it owes an answer.
 const defaultTimeout = 2 * time.Second
 
 func (s *backend) timeout() time.Duration { return cmp.Or(s.cfg.Timeout, defaultTimeout) }
 
-// openBackend returns a backend, and begins to connect to it.
-func openBackend(cfg Config) (*backend, error) {
-	s := &backend{cfg: cfg, process: rand.Text(), wake: make(chan struct{}, 1), ended: make(chan struct{})}
-	var err error
-	s.near, err = newNear(cfg.Bytes)
+// newBackend returns a backend without a client.
+func newBackend(cfg Config) (*backend, error) {
+	near, err := newNear(cfg.Bytes)
 	if err != nil {
 		return nil, err
 	}
+	s := &backend{cfg: cfg, near: near, process: rand.Text(), wake: make(chan struct{}, 1), ended: make(chan struct{})}
+	s.unconfirmed = make(map[*update]bool)
+	s.lanes = newLanes(s.timeout())
+	s.patience = newPatience(s.timeout())
 	s.silences = newSilences(s.connect, s.timeout())
+	return s, nil
+}
+
+// openBackend returns a backend, and begins to connect to it.
+func openBackend(cfg Config) (*backend, error) {
+	s, err := newBackend(cfg)
+	if err != nil {
+		return nil, err
+	}
 	s.first = s.newClient(cfg.Cluster, s.onConnect)
 	if master, ok := s.first.(*redis.Client); ok {
-		s.single = &shard{heartbeat: s.heartbeatName(0), master: master}
+		s.single = newShard(s.heartbeatName(0))
+		s.single.follow(master)
 		s.shards = []*shard{s.single}
 	}
 	ctx, stop := context.WithCancel(context.Background())
@@ -143,17 +158,19 @@ func (s *backend) newClient(cluster bool, onConnect func(context.Context, *redis
 		Addrs: cfg.Addresses, IsClusterMode: cluster, MasterName: cfg.Master, DB: cfg.Database,
 		Dialer: dial, TLSConfig: withTLS, OnConnect: onConnect, CredentialsProviderContext: s.credentials,
 		DialTimeout: s.timeout(), DialerRetries: 1, ReadTimeout: s.timeout(), ContextTimeoutEnabled: true,
-		MinRetryBackoff: cfg.Pause, MaxRetryBackoff: cfg.Pause,
+		MinRetryBackoff: cfg.Pause, MaxRetryBackoff: cfg.Pause, PoolSize: maxConnections,
 		DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 }
 
-// Close sends the pending updates, and closes the connections.
+// Close sends the pending updates, and closes the connections. What a slow store can't take in time stays pending there.
 func (s *backend) Close() {
 	s.stop()
 	<-s.ended
-	s.ping(context.Background())
-	s.removeHeartbeats()
+	ctx, cancel := context.WithTimeout(context.Background(), s.timeout())
+	defer cancel()
+	s.ping(ctx)
+	s.removeHeartbeats(ctx)
 	s.closeClients()
 }
 
@@ -252,12 +269,15 @@ func (s *backend) run(ctx context.Context) {
 	}
 }
 
+var errDown = errors.New("the shared store can't be used")
+
 // noteDown records that the store is down. Until it answers again, calls fail at once.
 func (s *backend) noteDown(err error) error {
 	s.errors.Add(1)
-	down := fmt.Errorf("the shared store can't be used: %w", err)
+	down := fmt.Errorf("%w: %w", errDown, err)
 	wasDown := s.down.Swap(&down) != nil
 	s.dropConnections()
+	s.lanes.noteDown()
 	if !wasDown {
 		notice.StoreFailed.Log(s.cfg.Log, zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses), zap.Error(err))
 	}

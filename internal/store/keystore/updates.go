@@ -15,6 +15,8 @@ import (
 // update is the outcome of a claim's ids, to be written to the store. Another Oncegate may have written it
 // already.
 type update struct {
+	in     Partition
+	number uint64 // that of its first id in the near cache, or a lower one; 0 for none
 	claim  string // the value of the ids that are still pending in the slot
 	names  []string
 	values []string  // the new values; empty for ids that are free again
@@ -25,11 +27,6 @@ type update struct {
 
 	marks []replay.Change // if there are any, it changes the marks with these names instead; see marks.go
 }
-
-// maxPendingUpdates is how many updates may wait to be sent. If there are more, the store is down. Further
-// updates are dropped, and their ids stay pending. If such a record comes again, Oncegate finds out
-// whether it is stored.
-const maxPendingUpdates = 10_000
 
 // Settle records the outcome of a claim's ids. isOwner says that this process has claimed them, and that a
 // broker has acknowledged them. window is as in Batch.
@@ -44,7 +41,7 @@ func (s *backend) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time
 	window = s.window(window)
 	size, now, claimed := len(c.Records()), time.Now(), time.UnixMilli(c.At)
 	u := update{
-		claim: pending(c.Slot, c.At), names: make([]string, 0, size), values: make([]string, 0, size),
+		in: partitionOf(c.Slot), claim: pending(c.Slot, c.At), names: make([]string, 0, size), values: make([]string, 0, size),
 		until: now.Add(window), exact: hasExact(c.Records()),
 	}
 	var text texts
@@ -60,9 +57,9 @@ func (s *backend) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time
 		u.values = append(u.values, value)
 	})
 	// If two Oncegates race for an id, both may learn from the log that it is stored. Neither is its owner then.
-	s.near.add(all, claimed.Add(window).UnixMilli(), isOwner)
+	u.number = s.near.add(all, claimed.Add(window).UnixMilli(), isOwner)
 	if isOwner && len(all) == size {
-		u.uncheckedUntil = now.Add(min(defaultTimeout, window/2-now.Sub(claimed)))
+		u.uncheckedUntil = claimed.Add(window / 2) // also if it has to wait: a slow store must not get more work
 	}
 	s.addUpdate(u)
 }
@@ -70,7 +67,7 @@ func (s *backend) Settle(t *keys.Table, c *keys.Claim, isOwner bool, window time
 // SettleStored is Settle for a claim whose slot can't be read. It frees nothing: the ids that t does not know to be stored
 // stay pending.
 func (s *backend) SettleStored(t *keys.Table, c *keys.Claim, window time.Duration) {
-	u := update{claim: pending(c.Slot, c.At), until: time.Now().Add(s.window(window)), exact: hasExact(c.Records())}
+	u := update{in: partitionOf(c.Slot), claim: pending(c.Slot, c.At), until: time.Now().Add(s.window(window)), exact: hasExact(c.Records())}
 	var text texts
 	var all []keys.Stored
 	t.Settled(c, func(key keys.Key, at keys.Place, isStored bool) {
@@ -80,7 +77,7 @@ func (s *backend) SettleStored(t *keys.Table, c *keys.Claim, window time.Duratio
 			u.values = append(u.values, text.stored(at))
 		}
 	})
-	s.near.add(all, c.At+s.window(window).Milliseconds(), false)
+	u.number = s.near.add(all, c.At+s.window(window).Milliseconds(), false)
 	s.addUpdate(u)
 	s.flushSoon() // another Oncegate would store them once more
 }
@@ -88,7 +85,7 @@ func (s *backend) SettleStored(t *keys.Table, c *keys.Claim, window time.Duratio
 // Free frees the ids that are pending in the slot of a batch. The slot must be closed, and empty. Free waits for the store,
 // so that the next claim finds them free. If that fails, it is done later.
 func (s *backend) Free(b *Batch) {
-	u := update{claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
+	u := update{in: partitionOf(b.Slot), claim: pending(b.Slot, b.At), exact: hasExact(b.Records)}
 	for _, r := range b.Records {
 		if r.Key != (keys.Key{}) {
 			u.names = append(u.names, nameOf(r.Key))
@@ -106,17 +103,7 @@ func hasExact(all []keys.Record) bool {
 	return slices.ContainsFunc(all, func(r keys.Record) bool { return r.IsExact() })
 }
 
-func (s *backend) addUpdate(all update) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for some := range all.pieces() {
-		if len(s.pendingUpdates) < maxPendingUpdates {
-			s.pendingUpdates = append(s.pendingUpdates, some)
-		}
-	}
-}
-
-// pieces divides an update into ones that are short enough to be sent in time.
+// pieces divides an update into short ones. After a failure, only one of them is sent again.
 func (u *update) pieces() iter.Seq[*update] {
 	return func(yield func(*update) bool) {
 		for i := 0; i < len(u.names); i += maxCommands {
@@ -174,64 +161,4 @@ func (s *backend) appendUpdate(ctx context.Context, pipe redis.Pipeliner, sets *
 	for i := range u.names {
 		pipe.Eval(ctx, script, u.names[i:i+1], u.claim, left, u.values[i])
 	}
-}
-
-// Updates that are sent before a claim delay it. With fewUpdates ids, the delay is about as long as a
-// separate round trip. With more than manyUpdates ids, the store is falling behind, and claims have to
-// wait.
-const fewUpdates, manyUpdates = 128, 32 << 10
-
-// updatesCanWait reports whether the updates should be sent after a claim, while its batches are on their
-// way to the broker. The claim doesn't need the updates for ids that the near cache has.
-func (s *backend) updatesCanWait() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	size := 0
-	for _, u := range s.pendingUpdates {
-		size += len(u.names)
-		if u.uncheckedUntil.IsZero() || size > min(manyUpdates, len(s.near.until)/2) {
-			return false
-		}
-	}
-	return size >= fewUpdates
-}
-
-// flushSoon makes run call flushUpdates.
-func (s *backend) flushSoon() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
-
-// takeUpdates removes and returns the oldest pending updates. It stops once they hold enough ids.
-func (s *backend) takeUpdates(enough int) (some []*update) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	n := 0
-	for ; n < len(s.pendingUpdates) && enough > 0; n++ {
-		enough -= len(s.pendingUpdates[n].names)
-	}
-	some = s.pendingUpdates[:n:n]
-	s.pendingUpdates = append([]*update(nil), s.pendingUpdates[n:]...)
-	return some
-}
-
-// flushUpdates sends the pending updates in small groups. Sending all at once might time out at every
-// attempt.
-func (s *backend) flushUpdates(ctx context.Context) error {
-	s.mu.Lock()
-	left := len(s.pendingUpdates) // later updates can wait
-	s.mu.Unlock()
-	for left > 0 {
-		some := s.takeUpdates(maxCommands)
-		if len(some) == 0 { // they went with a claim
-			break
-		}
-		if err := s.send(ctx, some, func(redis.Pipeliner) {}); err != nil {
-			return err
-		}
-		left -= len(some)
-	}
-	return nil
 }

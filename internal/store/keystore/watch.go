@@ -8,10 +8,12 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 	"go.uber.org/zap"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
@@ -22,7 +24,7 @@ import (
 //   - It increments a counter there, called its heartbeat. If the heartbeat has decreased, writes were lost.
 //   - Writes after the last heartbeat can only be lost if the master restarts or is replaced (see incarnationOf).
 //
-// In both cases the ids of the near cache are restored to the master. A heartbeat has the name
+// In both cases the ids of the near cache are restored to the master (see restore.go). A heartbeat has the name
 // "oncegate:mark:PROCESS:N", which no other process reads. N chooses the master in a cluster.
 
 // heartbeatTTL is how long the store keeps the heartbeat of a process that was killed.
@@ -47,8 +49,14 @@ type shard struct {
 	memory         Memory
 	isFormerMaster bool // the server has redirected it, or is a replica. A replica may accept writes, which no other server gets
 
-	mu          sync.Mutex
-	incarnation string // the result of incarnationOf when the near cache was last restored to the master
+	incarnation atomic.Pointer[string] // the result of incarnationOf when the near cache was last restored to the master
+
+	restoring  *semaphore.Weighted // guards checkpoint. It can be held for long, so a caller that waits for it can leave
+	checkpoint checkpoint
+}
+
+func newShard(heartbeat string) *shard {
+	return &shard{heartbeat: heartbeat, restoring: semaphore.NewWeighted(1)}
 }
 
 // incarnationOf returns a name that changes when a server restarts, or becomes a master again.
@@ -138,7 +146,7 @@ func (s *backend) findMasters(ctx context.Context) error {
 			return err
 		}
 		if unassigned[master] {
-			now = append(now, cmp.Or(before[heartbeat], &shard{heartbeat: heartbeat}))
+			now = append(now, cmp.Or(before[heartbeat], newShard(heartbeat)))
 			now[len(now)-1].follow(master)
 			delete(unassigned, master)
 			delete(before, heartbeat)
@@ -173,7 +181,7 @@ func (sh *shard) disconnect() {
 func (s *backend) check(ctx context.Context, sh *shard) error {
 	for {
 		wasConnected := sh.conn != nil
-		err := s.sendHeartbeat(ctx, sh)
+		err := s.tend(ctx, sh)
 		_, isCluster := s.client().(*redis.ClusterClient) // a cluster names its new master; see findMasters
 		if err == nil && (isCluster || !sh.isFormerMaster) {
 			return nil
@@ -199,16 +207,30 @@ func isRedirection(err error) bool {
 	return moved || moving
 }
 
-// sendHeartbeat increments a master's heartbeat on one connection, and restores the ids that it may have lost.
-func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) error {
-	within, cancel := context.WithTimeout(ctx, s.timeout())
-	defer cancel()
+// tend sends a master's heartbeat, and restores the ids that it may have lost, all on one connection.
+func (s *backend) tend(ctx context.Context, sh *shard) error {
+	confirmed, incarnation := s.confirmed(), ""
+	err := s.patience.await(ctx, func(ctx context.Context) (err error) {
+		incarnation, err = s.sendHeartbeat(ctx, sh)
+		return err
+	})
+	switch {
+	case err != nil || incarnation == "":
+		return err
+	case !sh.isRestoredIn(incarnation):
+		return s.restore(ctx, sh, sh.conn, incarnation)
+	}
+	return s.moveCheckpoint(ctx, sh, incarnation, confirmed)
+}
+
+// sendHeartbeat increments a master's heartbeat. It returns the master's incarnation, or "" if it was redirected.
+func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) (incarnation string, err error) {
 	if sh.conn == nil {
 		sh.conn = sh.master.Conn()
-		text, err := sh.conn.Info(within).Result()
+		text, err := sh.conn.Info(ctx).Result()
 		if err != nil {
 			sh.disconnect()
-			return err
+			return "", err
 		}
 		// Kvrocks has no run id. Only an unbroken connection proves that it has not restarted.
 		info := parseInfo(text)
@@ -224,11 +246,11 @@ func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) error {
 		sh.policyUnsafe = false
 	}
 	pipe := sh.conn.Pipeline()
-	was := pipe.Get(within, sh.heartbeat)
-	set := pipe.Set(within, sh.heartbeat, sh.count+1, heartbeatTTL)
-	info := pipe.Info(within, "replication")
-	memory := pipe.Info(within, "memory")
-	_, err := pipe.Exec(within)
+	was := pipe.Get(ctx, sh.heartbeat)
+	set := pipe.Set(ctx, sh.heartbeat, sh.count+1, heartbeatTTL)
+	info := pipe.Info(ctx, "replication")
+	memory := pipe.Info(ctx, "memory")
+	_, err = pipe.Exec(ctx)
 	memoryInfo := parseInfo(memory.Val())
 	if memory.Err() == nil { // a full server refuses only the heartbeat
 		sh.memory = memoryOf(memoryInfo)
@@ -244,10 +266,10 @@ func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) error {
 	replication := parseInfo(info.Val())
 	sh.isFormerMaster = isRedirection(err) || replication["role"] == "slave"
 	if isRedirection(err) { // the next check asks the new master
-		return nil
+		return "", nil
 	}
 	if err != nil {
-		return err
+		return "", err
 	}
 	count, _ := was.Int64()
 	lost := count < sh.count && time.Since(sh.counted) < heartbeatTTL-time.Minute
@@ -260,10 +282,7 @@ func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) error {
 	if sh == s.single {
 		s.epoch.heartbeat.Store(sh.count)
 	}
-	if err := s.watchEviction(within, sh, memoryInfo); err != nil {
-		return err
-	}
-	return s.restore(ctx, sh, sh.conn, incarnationOf(sh.run, replication))
+	return incarnationOf(sh.run, replication), s.watchEviction(ctx, sh, memoryInfo)
 }
 
 // ignoreIf returns err, or nil if it is harmless.
@@ -276,45 +295,21 @@ func ignoreIf(err error, harmless bool) error {
 
 // noteLoss records that a master lacks writes that it has confirmed.
 func (s *backend) noteLoss(sh *shard) {
-	sh.mu.Lock()
-	sh.incarnation = ""
-	sh.mu.Unlock()
+	sh.incarnation.Store(new(string))
 	s.epoch.number.Add(1)
 	s.losses.Add(1)
 	s.lost.Store(true)
 	notice.StoreLostData.Log(s.cfg.Log)
 }
 
-// isRestoredIn reports whether the near cache was restored to the master in this incarnation; see incarnationOf.
-func (sh *shard) isRestoredIn(incarnation string) bool {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	return sh.incarnation == incarnation
-}
-
-// restore writes the ids of the near cache to a master, once in each incarnation (see incarnationOf). The master must
-// accept writes.
-func (s *backend) restore(ctx context.Context, sh *shard, conn *redis.Conn, incarnation string) error {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if sh.incarnation == incarnation {
-		return nil
-	}
-	if err := s.restoreNearCache(ctx, conn); err != nil {
-		return err
-	}
-	sh.incarnation = incarnation
-	s.since.Store(0)
-	return nil
-}
-
-// removeHeartbeats removes the heartbeats, and closes the connections. It does not wait for a store that is down.
-func (s *backend) removeHeartbeats() {
-	ctx, cancel := context.WithTimeout(context.Background(), s.timeout())
-	defer cancel()
+// removeHeartbeats removes the heartbeats and the checkpoints, and closes the connections. It does not wait for a store that is down.
+func (s *backend) removeHeartbeats(ctx context.Context) {
 	for _, sh := range s.shards {
 		if sh.conn != nil && s.down.Load() == nil {
-			sh.conn.Del(ctx, sh.heartbeat) // if that fails, it expires
+			pipe := sh.conn.Pipeline()
+			pipe.Del(ctx, sh.heartbeat)
+			pipe.Del(ctx, sh.nameOfCheckpoint())
+			pipe.Exec(ctx) // if that fails, they expire
 		}
 		sh.disconnect()
 	}

@@ -19,9 +19,9 @@ func (s *backend) noteUnanswered(batches []*Batch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, b := range batches {
-		if b.Unsure && b.NeedsAnswer && s.unansweredIDs+len(b.Records) <= maxUnanswered {
-			s.unanswered = append(s.unanswered, &Batch{Records: slices.Clone(b.Records), Slot: b.Slot, At: b.At, Window: b.Window})
-			s.unansweredIDs += len(b.Records)
+		if b.Unsure && b.NeedsAnswer && s.unansweredIDs+b.asked <= maxUnanswered {
+			s.unanswered = append(s.unanswered, &Batch{Records: slices.Clone(b.Records[:b.asked]), Slot: b.Slot, At: b.At, Window: b.Window})
+			s.unansweredIDs += b.asked
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // Several of a client's batches may be decided as one. They are then its parts.
 
-// maxJoinedRecords limits a joined batch, since a store has two seconds to answer for its ids.
+// maxJoinedRecords limits a joined batch, since its first part waits until the store has answered for all ids.
 const maxJoinedRecords = 8192
 
 // Run finds out which batches can be joined. The zero value has none.

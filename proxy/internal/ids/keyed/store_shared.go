@@ -60,7 +60,7 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 		kb.hasRepeats = slices.ContainsFunc(held, func(h keys.Held) bool { return h.Stored || h.At != 0 && h.Slot != kb.NewSlot })
 		kb.LookedUp = true
 		kb.LookedUpAt = now
-		kb.claimedIn, _ = keystore.EpochOf(s.server)
+		kb.claimedIn = keystore.ClaimedIn(claims[i])
 		kb.Table, kb.Claimed = keys.Shared(kb.Records, held, kb.NewSlot)
 		kb.Claimed = kb.Claimed || claims[i].Unsure
 		if kb.Claimed {
