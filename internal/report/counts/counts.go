@@ -32,6 +32,7 @@ type Messages struct {
 	Sightings       Sightings
 	Abandoned       Abandoned
 	Failures        Failures
+	ForStore        Waiting // writes that wait for the shared store
 	ConflictSamples Samples
 	RepeatSamples   Samples // the other skipped records
 }

@@ -19,6 +19,13 @@ var (
 		Ends:   CauseIsGone,
 		Cause:  OfStore,
 	})
+	StoreIsSlow = aboutStore.declare(Kind{
+		Text:   "writes have waited some seconds for the shared store, which answers slowly",
+		Remedy: "after an outage, this ends with the backlog; if it lasts, look at the store's CPU, and at its limit of commands a second",
+		Level:  WritesFail,
+		Ends:   CauseIsGone,
+		Cause:  OfStore,
+	})
 	StoreWasDown = aboutStore.declare(Kind{
 		Text:   "a client's messages were stored without a check of their ids, since the shared store was down; repeats among them are stored twice",
 		Remedy: "repair the store; with IDEMPOTENCY_STORE_DOWN=reject, producers wait for it instead",

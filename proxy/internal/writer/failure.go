@@ -14,6 +14,20 @@ type failure struct {
 	// until is set if the error names another leader. What comes within a round trip would only get the same error, but
 	// later than the client's retries.
 	until int64
+	isOwn bool // see Result.IsOwnError
+}
+
+// failAs is fail for an error that may be the filter's. Then no broker has refused the parts behind the filter's, either.
+func (s *Set) failAs(w *Writer, a wire.PartitionResponse, isOwn bool) {
+	if isOwn {
+		for _, p := range w.core.Parts() {
+			p.Of.IsOwnError = true
+		}
+	}
+	s.fail(w, a)
+	if w.failure != nil {
+		w.failure.isOwn = isOwn
+	}
 }
 
 // noteFailure records that all parts of a writer have failed.

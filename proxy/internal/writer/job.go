@@ -109,17 +109,34 @@ func (s *Set) hold(ctx context.Context, w *Writer, now int64) *Job {
 	return j
 }
 
-// startRound passes the jobs that were prepared for a link to the filter.
-func (s *Set) startRound(l *link) {
-	if l == nil || l.jobs == nil {
+// maxRoundRecords limits a round of several jobs. Before a slow store, the first job must not wait for the claims of a whole backlog.
+const maxRoundRecords = 8192
+
+// startRounds passes the jobs that were prepared for a link to the filter.
+func (s *Set) startRounds(l *link) {
+	if l == nil {
 		return
 	}
-	r := &round{jobs: l.jobs, preparing: len(l.jobs)}
-	l.jobs = nil
-	for _, j := range r.jobs {
-		j.round = r
+	for len(l.jobs) > 0 {
+		r, records := new(round), 0
+		for _, j := range l.jobs {
+			records += j.records()
+			if len(r.jobs) > 0 && records > maxRoundRecords {
+				break
+			}
+			j.round, r.jobs = r, append(r.jobs, j)
+		}
+		r.preparing, l.jobs = len(r.jobs), l.jobs[len(r.jobs):]
+		s.filter(slices.Clone(r.jobs))
 	}
-	s.filter(slices.Clone(r.jobs))
+	l.jobs = nil
+}
+
+func (j *Job) records() (count int) {
+	for _, p := range j.held {
+		count += int(p.header.RecordCount)
+	}
+	return count
 }
 
 // TakeTime tells the other jobs of the round not to wait for this one. The filter must call it before it waits for another job.
@@ -229,6 +246,7 @@ func (j *Job) end(limit int, failure *wire.PartitionResponse) {
 	s.change(func() {
 		j.stopPreparing()
 		w.job = nil
+		isOwnError := failure != nil && j.Parts[0].IsOwnError
 		outcomeOf := func(p *core.Part[*Part]) core.Outcome {
 			p.Records, p.Bytes = p.Of.header.RecordCount, len(p.Of.Batch)
 			return p.Of.Outcome
@@ -245,7 +263,7 @@ func (j *Job) end(limit int, failure *wire.PartitionResponse) {
 			failure = j.failure
 		}
 		if failure != nil {
-			s.fail(w, *failure)
+			s.failAs(w, *failure, isOwnError)
 		}
 		s.markReady(w)
 		if s.convoy.Released(s.cfg.Clock.Now()) {

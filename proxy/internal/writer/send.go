@@ -75,10 +75,10 @@ func (s *Set) Send() {
 		}
 		s.ready = more
 		s.postBuilt(s.home)
-		s.startRound(s.home)
+		s.startRounds(s.home)
 		for _, l := range s.links {
 			s.postBuilt(l)
-			s.startRound(l)
+			s.startRounds(l)
 		}
 	}
 }

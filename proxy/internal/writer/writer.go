@@ -376,7 +376,7 @@ func (s *Set) Add(w *Writer, p *Part) {
 	failure := s.failureOf(w)
 	isSpared := failure != nil && failure.LacksReplicas() && p.usesAcks0()   // it needs no replicas
 	if failure != nil && !isSpared && (s.closed || w.core.InFlight() == 0) { // otherwise it fails with the last response
-		s.fail(w, *failure)
+		s.failAs(w, *failure, w.failure != nil && w.failure.isOwn)
 		return
 	}
 	s.markReady(w)

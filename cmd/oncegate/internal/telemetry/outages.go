@@ -27,12 +27,13 @@ func (s *status) outages(v *scene) (all []sign) {
 		all = append(all, one)
 	}
 	_, silent := s.cluster.Silent()
+	stalled := s.stalled.Load()
 	switch reason := s.notReady(); {
 	case silent != nil:
 		add(notice.KafkaSilent, Subject{Detail: shortened(silent.Error())})
 	case reason != "":
 		add(notice.NotReady, Subject{Detail: shortened(reason)})
-	case s.stalled.Load() && !v.keys.Rebuilding:
+	case stalled == notice.WritesStalled && !v.keys.Rebuilding:
 		add(notice.WritesStalled, Subject{})
 	default:
 		for _, about := range s.withoutLeader(v) {
@@ -54,6 +55,8 @@ func (s *status) outages(v *scene) (all []sign) {
 		add(notice.Rebuilding, Subject{})
 	}
 	switch {
+	case !v.keys.StoreDown && stalled == notice.StoreIsSlow:
+		add(notice.StoreIsSlow, Subject{})
 	case !v.keys.StoreDown:
 	case s.ForwardsUnchecked || !slices.ContainsFunc(v.rules, func(r proxy.RuleState) bool { return r.Rule.Enforced() }):
 		add(notice.StoreDownForwards, Subject{})
@@ -114,13 +117,20 @@ func (s *status) askKafka() {
 	}
 }
 
-// watchAnswers finds out whether writes have waited since its last call, without any answer.
+// watchAnswers finds out whether writes have waited since its last call, without any answer, and for whom.
 func (s *status) watchAnswers() {
 	answered := s.proxy.Stats().Messages.Failures.TakeAnswered()
 	// Writes that are held for their topic's ids don't wait for Kafka.
 	isHeld := slices.ContainsFunc(s.proxy.RuleStates(), func(r proxy.RuleState) bool { return r.Reading.Holds })
 	isWaiting := s.proxy.InFlight() > 0 && !isHeld
-	s.stalled.Store(s.wasWaiting && isWaiting && !answered)
+	switch forStore := s.proxy.Stats().Messages.ForStore.Take(); {
+	case answered || !s.wasWaiting || !isWaiting:
+		s.stalled.Store(nil)
+	case forStore > sampleEach/4:
+		s.stalled.Store(notice.StoreIsSlow)
+	default:
+		s.stalled.Store(notice.WritesStalled)
+	}
 	s.wasWaiting = isWaiting
 }
 

@@ -41,8 +41,8 @@ type status struct {
 	end     chan struct{} // closed when the page ends
 
 	conflicts  conflicts.Study
-	stalled    atomic.Bool // see watchAnswers
-	wasWaiting bool        // only watchAnswers uses it
+	stalled    atomic.Pointer[notice.Kind] // see watchAnswers
+	wasWaiting bool                        // only watchAnswers uses it
 
 	mu          sync.Mutex // guards what follows
 	askedAt     time.Time  // see askKafka

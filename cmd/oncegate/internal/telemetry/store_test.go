@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -57,5 +58,27 @@ func TestANoticeLastsWhileTheStoreIsDown(t *testing.T) {
 	r.eventually("the notice has gone", func() bool { return len(r.state("").Notices) == 0 })
 	if s := r.await(notice.Protected); s.Writers.Rows[0].Errors.Failing || s.Writers.Rows[0].Errors.Batches == 0 {
 		t.Errorf("the row is %+v", s.Writers.Rows[0])
+	}
+}
+
+// The store hangs for less than its timeout, and then dies. Further batches wait behind the first, and fail with it.
+func TestThePageBlamesTheStore(t *testing.T) {
+	t.Parallel()
+	store := redis.Start(t)
+	r := newPageWithStore(t, store)
+	c := r.dial("shop")
+	r.produce(c, batch(-1, 0, "a"))
+	store.Signal(syscall.SIGSTOP)
+	wait.Until(t, "the store has stopped", store.Stopped)
+	r.send(c, batch(-1, 0, "b"))
+	r.await(notice.WritesFail, "waited some seconds for the shared store")
+	r.send(c, batch(-1, 0, "c"))
+	r.eventually("both wait", func() bool { return r.proxy.InFlight() == 2 })
+	store.Kill()
+	r.eventually("both have failed", func() bool { return r.proxy.InFlight() == 0 })
+	for _, n := range r.await(notice.WritesFail, "the shared store can't be used").Notices {
+		if strings.Contains(n.What, "Kafka") {
+			t.Errorf("the page says: %s", n.What)
+		}
 	}
 }

@@ -29,7 +29,9 @@ func (s *Session) watchBroker(now int64, budgetAwaited bool) {
 	}
 	s.mu.Lock()
 	ending := s.isFinished() // only the end of the connection is missing; see peer.EndRequests
-	if s.responseCount != s.silence.responseCount || s.pending.size == 0 && !ending || s.awaitsRoom.Load() {
+	// If a slow store's work for a batch were given up, the client's retry would cause it again.
+	waitsElsewhere := s.awaitsRoom.Load() || s.client.WaitsForStore()
+	if s.responseCount != s.silence.responseCount || s.pending.size == 0 && !ending || waitsElsewhere {
 		s.silence = silence{s.responseCount, now}
 	}
 	silent := s.silence.since < limit

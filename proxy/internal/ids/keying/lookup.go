@@ -26,6 +26,7 @@ func (s *Step) lookUp(jobs ...*job) error {
 		}
 		batches[n] = j.kb
 	}
+	defer s.awaitStore()()
 	unchecked, err := s.store.Prepare(s.client.Ctx, batches, func() {})
 	s.claimFailed.Store(err != nil)
 	s.cfg.Stats.KeysUnchecked.Add(uint64(unchecked))
@@ -39,6 +40,15 @@ func (s *Step) lookUp(jobs ...*job) error {
 		}
 	}
 	return err
+}
+
+// awaitStore records that the client waits for the shared store, until done is called. It is for the calls that grow with a backlog.
+func (s *Step) awaitStore() (done func()) {
+	if !s.store.IsShared() {
+		return func() {}
+	}
+	s.client.NoteStoreWait(1)
+	return func() { s.client.NoteStoreWait(-1) }
 }
 
 // reserveSlot sets the batch's NewSlot: the one that the client's stamp names, or one of the writer's.

@@ -34,6 +34,7 @@ func (s *Step) prepareReplays(jobs ...*job) error {
 			all = append(all, j.kb)
 		}
 	}
+	defer s.awaitStore()()
 	return s.cfg.Keys.PrepareReplays(s.client.Ctx, all)
 }
 

@@ -20,22 +20,12 @@ import (
 // So a retry with new records costs two more round trips. The first confirms the topic. The second writes the old slot and
 // reads it back. Records without an id can add further turns.
 
-// maxClaimed is how many ids several jobs claim at once. A store has two seconds to answer.
-const maxClaimed = 8192
-
 // prepare does for all jobs of a round what their first turns would do one by one. A job repeats what has failed here.
 func (s *Step) prepare(jobs []*job) {
 	s.learnLogEnds(jobs)
 	jobs = slices.DeleteFunc(slices.Clone(jobs), (*job).mustWait)
-	for rest := jobs; len(rest) > 0; {
-		n, ids := 1, len(rest[0].kb.Records)
-		for ; n < len(rest) && ids+len(rest[n].kb.Records) <= maxClaimed; n++ {
-			ids += len(rest[n].kb.Records)
-		}
-		if len(jobs) == 1 || s.lookUp(rest[:n]...) != nil {
-			break
-		}
-		rest = rest[n:]
+	if len(jobs) > 1 {
+		_ = s.lookUp(jobs...)
 	}
 	jobs = slices.DeleteFunc(jobs, func(j *job) bool { return !j.kb.LookedUp })
 	if s.prepareReplays(jobs...) != nil {

@@ -95,6 +95,7 @@ type Client struct {
 	// GaveUp is set once a late response has come after the client had disconnected; see counts.Abandoned.
 	GaveUp   atomic.Bool
 	identity atomic.Pointer[identity]
+	forStore atomic.Int32 // see NoteStoreWait
 }
 
 // identity holds the client id, and what is derived from it.
@@ -152,6 +153,15 @@ func (c *Client) NoteUnanswered(topic string, partition int32, attempt time.Dura
 	to := counts.Target{Client: c.Name(), Host: c.Host, Topic: topic, Partition: partition}
 	c.Counts().Failures.Fail(to, counts.Failure{Code: wire.NetworkException, Last: time.Now(), Attempt: attempt})
 }
+
+// NoteStoreWait is called with 1 before a write waits for the shared store, and with −1 afterwards. Kafka is not to blame for that time.
+func (c *Client) NoteStoreWait(change int) {
+	c.forStore.Add(int32(change))
+	c.Counts().ForStore.Add(change)
+}
+
+// WaitsForStore reports whether a write waits for the shared store. That ends by itself if the store is silent.
+func (c *Client) WaitsForStore() bool { return c.forStore.Load() > 0 }
 
 // NoteStopped remembers that a duplicate of the client was stopped.
 func (c *Client) NoteStopped(how stats.How, topic []byte, id [16]byte, partition int32, offset int64) {
