@@ -43,8 +43,8 @@ kills: ## programs with ids, Oncegates, brokers and Redis are killed or frozen, 
 	$(LONG) -run _Long ./test/e2e
 
 # With Redis, CI and `make kills` have all but the first command.
-STORES = redis valkey kvrocks
-stores: ## ids in each of STORES, whose masters die, hang or lose ids; installs Valkey and Kvrocks with micromamba
+STORES = redis redis8 valkey kvrocks
+stores: ## ids in each of STORES, whose masters die, hang or lose ids; installs Redis 8, Valkey and Kvrocks with micromamba
 	@code=0; for store in $(STORES); do export ONCEGATE_TEST_STORE=$$store; echo "*** $$store"; \
 		$(LONG) -parallel 4 ./test/stores -full || code=1; \
 		test $$store = redis && continue; \
@@ -120,6 +120,14 @@ bench-filling: ## what IDEMPOTENCY_REBUILD costs with a shared store, 9 minutes
 
 bench-repeats: ## what the sample of repeats costs, beside the binary REFERENCE; 2 minutes
 	$(TEST) -run '^$$' -bench Repeats -benchtime 1x ./test/stores -full -reference "$(REFERENCE)"
+
+# The control of bench-recovery is release 0.8.0.
+bin/oncegate-db18fc32:
+	tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive db18fc32 | tar -x -C "$$tree" && \
+		$(GO) -C "$$tree" build -o $(CURDIR)/$@ ./cmd/oncegate
+
+bench-recovery: tools bin/oncegate-db18fc32 ## how ten pods catch up after an outage of Kafka, Redis or Kvrocks; 25 minutes (RECOVERY: flags such as -away 4m)
+	$(TEST) -v -timeout 120m -run '^$$' -bench Recovery -benchtime 1x ./test/stores -full -reference $(CURDIR)/bin/oncegate-db18fc32 $(RECOVERY)
 
 bench-compare: ## compares this tree with the revision REV by benchstat: Go benchmarks and whole proxies, in turns; 3 minutes
 	$(GO) run ./test/bench compare -rounds 10 -revision $(REV)

@@ -16,6 +16,7 @@ type Engine string
 // The engines. Redis must be on the PATH. The others come from conda-forge.
 const (
 	Redis   Engine = "redis"
+	Redis8  Engine = "redis8"
 	Valkey  Engine = "valkey"
 	Kvrocks Engine = "kvrocks"
 )
@@ -28,12 +29,14 @@ func (e Engine) Program() (string, error) {
 	switch e {
 	case Redis:
 		return "redis-server", kafka.Tool("redis-server")
+	case Redis8:
+		return install("redis-server", "8.8.0")
 	case Valkey:
 		return install("valkey-server", "9.1.0")
 	case Kvrocks:
 		return install("kvrocks", "2.14.0")
 	}
-	return "", fmt.Errorf("%q is no store; use %s, %s or %s", string(e), Redis, Valkey, Kvrocks)
+	return "", fmt.Errorf("%q is no store; use %s, %s, %s or %s", string(e), Redis, Redis8, Valkey, Kvrocks)
 }
 
 // install returns the path of the program that has the name of its package.

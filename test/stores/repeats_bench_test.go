@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/test/gate"
 )
 
-var reference = flag.String("reference", "", "for BenchmarkRepeats: the binary to compare with, such as one of 0.7.0, which samples no repeats")
+var reference = flag.String("reference", "", "the binary to compare with; for BenchmarkRepeats, one of 0.7.0, which samples no repeats")
 
 // BenchmarkRepeats measures what the sample of repeats costs, on real Kafka. The ids are in memory, since a store's cost
 // would hide it.
