@@ -24,7 +24,7 @@ var allowed = map[string]string{
 	"cmd/oncegate/internal/auditing":      "audit config deadletter export find identity idtext match records restore scan setup suggest upstream",
 	"cmd/oncegate/internal/setup":         "certs config identity oauth upstream",
 	"cmd/oncegate/internal/check":         "audit deadletter fields identity journal kafkalog match ports records restore sizing upstream",
-	"cmd/oncegate/internal/conflicts":     "counts fields identity kafkalog records",
+	"cmd/oncegate/internal/conflicts":     "counts fields identity kafkalog records originals plan",
 	"cmd/oncegate/internal/demo":          "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":        "certs config limit origin",
 	"cmd/oncegate/internal/limit":         "",
@@ -57,9 +57,11 @@ var allowed = map[string]string{
 	"internal/ids/compared":               "",
 	"internal/ids/filling":                "identity kafkalog pace records refill leaders progress",
 	"internal/ids/filling/pace":           "",
-	"internal/ids/filling/refill":         "compared keys replay",
+	"internal/ids/filling/refill":         "keys replay",
 	"internal/ids/identity":               "origin",
 	"internal/ids/match":                  "",
+	"internal/ids/originals":              "kafkalog keys leaders plan records",
+	"internal/ids/originals/plan":         "",
 	"internal/ids/replay":                 "",
 	"internal/ids/turn":                   "",
 	"internal/ids/sizing":                 "keys",
@@ -87,7 +89,7 @@ var allowed = map[string]string{
 	"internal/socket/ports":               "",
 	"internal/store/deadletter":           "counts identity kafkalog",
 	"internal/store/journal":              "frame keys stamp",
-	"internal/store/keystore":             "certs compared filling flow keys refill replay sizing",
+	"internal/store/keystore":             "certs filling flow keys refill replay sizing",
 	"internal/store/keystore/flow":        "",
 	"proxy":                               "budget clock cold counts credentials deadletter dedup endpoint journal keyed listen login match notices receipts peer produce relay retries roster sizing stats step upstream windows writers",
 	"proxy/budget":                        "budget",
@@ -99,14 +101,14 @@ var allowed = map[string]string{
 	"proxy/internal/conn/login":           "credentials frame notices upstream",
 	"proxy/internal/conn/relay":           "budget dedup endpoint frame intake listen login pacing peer produce step stopwatch backoff upstream topics",
 	"proxy/internal/conn/relay/pacing":    "",
-	"proxy/internal/ids/keyed":            "filling firstwrite pace kafkalog refill identity journal keys keystore match receipts records replay stats topics upstream",
+	"proxy/internal/ids/keyed":            "filling firstwrite pace kafkalog refill identity journal keys keystore match receipts records replay stats topics upstream originals",
 	"proxy/internal/ids/keyed/firstwrite": "keys",
-	"proxy/internal/ids/keying":           "ask backoff compared counts deadletter dedup fields frame identity keyed keys kafkalog lockstep notices receipts passthrough records refill replay resolve resolver roster stamp stats step topics turn upstream windows writer core",
+	"proxy/internal/ids/keying":           "ask backoff compared counts deadletter dedup fields frame identity keyed keys kafkalog lockstep notices receipts passthrough records refill replay resolve resolver roster stamp stats step topics turn upstream windows writer core originals",
 	"proxy/internal/ids/passthrough":      "ask backoff keyed keys kafkalog notices records resolver step upstream",
 	"proxy/internal/produce":              "ask counts dedup frame journal keyed keying notices receipts peer retries roster stamping stats step topics tracking upstream windows writers core writer kafkalog",
 	"proxy/internal/produce/ask":          "backoff endpoint kafkalog lockstep notices step topics upstream writer",
 	"proxy/internal/produce/clock":        "",
-	"proxy/internal/produce/step":         "clock counts deadletter dedup endpoint frame keyed kafkalog notices receipts roster stamp stats topics upstream windows",
+	"proxy/internal/produce/step":         "clock counts deadletter dedup endpoint frame keyed kafkalog notices receipts roster stamp stats topics upstream windows originals",
 	"proxy/internal/produce/topics":       "receipts",
 	"proxy/internal/report/notices":       "counts",
 	"proxy/internal/report/roster":        "dedup",
@@ -140,7 +142,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

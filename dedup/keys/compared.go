@@ -14,3 +14,62 @@ func (r *Record) isComparable(with Place) bool {
 	own := compared.CoverageOf(r.Sum, r.Fine)
 	return own != compared.Nothing && own == compared.CoverageOf(with.Sum, with.Fine)
 }
+
+// needsOriginal reports whether an entry lacks digests that the record's rule would have given it. A rule without a Fine
+// keeps no digest across a restart, so it does not miss one.
+func (r *Record) needsOriginal(entry Place) bool {
+	if r.Fine == (Fine{}) {
+		return r.Sum != 0 && entry.Sum == 0 && entry.Fine != Fine{}
+	}
+	return !r.isComparable(entry) || entry.Fine == Fine{} && r.Sum == entry.Sum
+}
+
+// Redigest makes stored ids comparable that have the digests of another rule, or none. It calls original for each record of
+// the batch that has such an id. If that knows the stored record's digests under the batch's rule, the table keeps them.
+func (t *Table) Redigest(batch []Record, original func(r *Record, entry Place) (sum uint16, fine Fine, isKnown bool)) {
+	for i := range batch {
+		t.memory.warmToFind(toWarm(i, batch[i:]))
+		r := &batch[i]
+		// The memory may have several copies of an id. If one turns out to differ, the next is asked for.
+		for r.Key != (Key{}) && (r.Sum != 0 || r.Fine != Fine{}) {
+			at, isStored := t.original(r)
+			if !isStored || !r.needsOriginal(at) {
+				break
+			}
+			var isKnown bool
+			at.Sum, at.Fine, isKnown = original(r, at)
+			if !isKnown || r.needsOriginal(at) {
+				break
+			}
+			if t.memory != nil {
+				t.memory.setDigests(r.Key, at)
+			} else {
+				t.stored.setDigests(r.Key, at)
+			}
+		}
+	}
+}
+
+// setDigests changes the entries of an id that have the partition and the offset of at.
+func (m *Memory) setDigests(key Key, at Place) {
+	if m.fines == nil {
+		m.fines = make([]Fine, len(m.entries))
+	}
+	for n := m.chain(&key); n != 0; n = m.entries[n].older {
+		if e := &m.entries[n]; e.key == key && e.partition == at.Partition && e.place().Offset == at.Offset {
+			e.set(&key, at.Partition, at.Offset, at.Sum, e.older)
+			m.fines[n] = at.Fine
+		}
+	}
+}
+
+// setDigests changes the newest entry of an id.
+func (w *Window) setDigests(key Key, at Place) {
+	if w.fines == nil {
+		w.fines = make([]Fine, len(w.entries))
+	}
+	_, number := w.Newest(key)
+	i := number % uint64(len(w.entries))
+	w.entries[i].set(&key, at.Partition, at.Offset, at.Sum, w.entries[i].older)
+	w.fines[i] = at.Fine
+}

@@ -44,6 +44,7 @@ type Claim struct {
 	writers int             // batches that were told to write into the slot, and are not refused
 	taken   bool            // the slot is full, but its records are not known yet
 	mixed   bool            // the records were sent in several orders, so a success does not tell their offsets
+	varied  bool            // they were sent with several digests, so a success does not tell their content
 	over    bool            // Oncegate knows what the slot holds
 	reused  *reusedProducer // nil unless the slot belongs to a client's producer id
 
@@ -56,6 +57,9 @@ func (c *Claim) Records() []Record { return c.records }
 
 // HasOneOrder reports whether all writes of this table into the claim's slot had the order of Records.
 func (c *Claim) HasOneOrder() bool { return !c.mixed }
+
+// HasOneContent reports whether all writes of this table that had all ids of the claim also had the digests of Records.
+func (c *Claim) HasOneContent() bool { return !c.varied }
 
 // Over reports whether it is known what the claim's slot holds.
 func (c *Claim) Over() bool { return c.over }
@@ -335,6 +339,9 @@ func (t *Table) fill(c *Claim, batch []Record) Verdict {
 	if writesAll {
 		for rank, i := range v.Write {
 			c.mixed = c.mixed || batch[i].Key != c.records[rank].Key
+		}
+		for _, claimed := range c.records {
+			c.varied = c.varied || batch[v.Write[written[claimed.Key]]].Fine != claimed.Fine
 		}
 	}
 	v.Last = v.Last && v.Sure

@@ -68,8 +68,9 @@
 // an Oncegate dies with it. That excuses only the duplicate of a message that was not in the log yet. A batch may also lie
 // above the high watermark for a while, and then vanish.
 //
-// In a trial (trial_test.go), some sites have another compare= or window for a while. The two rules must come to rest, and the
-// store must end as the remaining one would have filled it.
+// In a trial (trial_test.go), some sites have another compare= or window for a while. Each conflict must be refused, or get a
+// marked letter, whichever rule has stored its original. The two rules must come to rest, and each id must end with the window of
+// the remaining one.
 //
 // # Streams
 //

@@ -40,13 +40,20 @@ func (b *broker) takeLetters(req *kmsg.ProduceRequest) kmsg.Response {
 		}
 	}
 	for _, r := range all {
+		isMarked := string(r.Headers[len(r.Headers)-1].Value) == "true"
 		r.Headers = slices.DeleteFunc(r.Headers, func(h kmsg.Header) bool { return h.Key != idHeader && h.Key != againHeader })
 		log.letters = append(log.letters, contentOf(&r))
+		if isMarked {
+			log.letters = append(log.letters, marked+contentOf(&r))
+		}
 	}
 	r := req.ResponseKind().(*kmsg.ProduceResponse)
 	r.Topics = []kmsg.ProduceResponseTopic{{Topic: lettersTopic, Partitions: []kmsg.ProduceResponseTopicPartition{answer}}}
 	return r
 }
+
+// marked begins a second entry for a letter that says it is a conflict.
+const marked = "differs "
 
 // hasLetter reports whether the dead-letter topic has a content. Unlike the other topic, the proxy's goroutines append to it.
 func (c *cluster) hasLetter(content string) bool {

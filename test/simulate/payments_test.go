@@ -82,6 +82,9 @@ func (w *world) paymentsAcknowledged(b *clientBatch) {
 		if rule.letters && !slices.Contains(stored, content) && !w.log.hasLetter(content) {
 			w.violate("missing: %s is acknowledged, but %s is in neither topic", b, content)
 		}
+		if rule.letters && isConflict && !w.log.hasLetter(marked+content) {
+			w.violate("unmarked: %s is acknowledged, but no letter says that %s is a conflict", b, content)
+		}
 		if rule.rejects && isConflict {
 			w.violate("conflict: %s is acknowledged, but the id of %s is stored only with another amount", b, content)
 		}

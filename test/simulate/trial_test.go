@@ -26,7 +26,7 @@ type trialPlan struct {
 func tried(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, 61))
 	p := filled(seed)
-	p.kind, p.keys.payments, p.keys.by = "tried", paymentRule{}, records.ByHeader
+	p.kind, p.keys.by = "tried", records.ByHeader
 	if r.IntN(3) > 0 { // a loss makes each rule read again anyway
 		p.faults = slices.DeleteFunc(p.faults, func(f fault) bool { return f.action == rewindStore || f.action == emptyStore })
 	}
@@ -35,6 +35,9 @@ func tried(seed uint64) plan {
 	trial.compare, trial.window = pick(r, "", "record-key"), 20*time.Minute
 	if trial.compare != "" {
 		trial.window = pick(r, 0, trial.window)
+	}
+	if p.keys.payments.isSet() { // both rules see the same conflicts, by other digests
+		trial.compare = "json:amount+json:account"
 	}
 	if r.IntN(3) == 0 { // its site has no clients, since their repeats would be stored
 		trial.observes, trial.sites = true, 1
@@ -63,7 +66,8 @@ func (w *world) rulesInTrial(g *gate, usual []keyed.Rule) []keyed.Rule {
 	return usual
 }
 
-// finishTrial checks that two rules side by side come to rest, and that the store ends as the remaining one would have filled it.
+// finishTrial checks that two rules side by side come to rest, and that each id ends with the window of the remaining one.
+// paymentsAcknowledged judges the conflicts, also while both rules run.
 func (w *world) finishTrial() {
 	trial := w.plan.keys.trial
 	if trial.sites == 0 || w.store == nil {
@@ -85,7 +89,7 @@ func (w *world) finishTrial() {
 		if hasFailed() || len(name) != len(storePrefix)+16 || !isOfRecordWithID(value) {
 			continue
 		}
-		if value[0] != 'S' || s.data.TTL(name) < time.Hour-w.now()-time.Minute {
+		if s.data.TTL(name) < time.Hour-w.now()-time.Minute {
 			w.violate("spoiled: after the trial, an id has the entry %q for %v", value, s.data.TTL(name))
 		}
 	}
@@ -99,5 +103,5 @@ func isOfRecordWithID(value string) bool {
 
 func TestSeedsWithTwoRules(t *testing.T) {
 	sum := many(t, tried, seeds()/4, options{})
-	figures.Printf("two rules: %d seeds, %d repeats, %d lost", sum.runs, sum.repeats, sum.lost)
+	figures.Printf("two rules: %d seeds, %d repeats, %d lost, %d conflicts kept as dead letters, %d batches rejected", sum.runs, sum.repeats, sum.lost, sum.conflicts, sum.rejected)
 }

@@ -36,6 +36,3 @@ func CoverageOf(sum uint16, fine [6]byte) Coverage {
 	}
 	return (Coverage(fine[0])<<8 | Coverage(fine[1])) &^ ExactBit
 }
-
-// IsOther reports whether two records have digests of different parts.
-func (c Coverage) IsOther(than Coverage) bool { return c != than && c != Nothing && than != Nothing }

@@ -55,9 +55,9 @@ type Index interface {
 	Bookmarks(ctx context.Context, partitions int) ([]int64, error)
 	// Lacks returns what was passed over on the way to these bookmarks.
 	Lacks(ctx context.Context, partitions int) ([]refill.Lack, error)
-	// Attend says that this process's rule fills the topic, and looks again after a pause. The result is about the bookmarks
-	// as Bookmarks has last seen them.
-	Attend(ctx context.Context, pause time.Duration) (refill.Standing, error)
+	// SyncRoster keeps this process's rule on the list of those that fill the topic, until its next call after a pause. It returns
+	// what the others have done to the bookmarks that Bookmarks has last seen.
+	SyncRoster(ctx context.Context, pause time.Duration) (refill.RosterStatus, error)
 	// NoteWentBack tells the other Oncegates that the topic has lost records.
 	NoteWentBack(ctx context.Context, at int64) error
 	// Begin sets those bookmarks of the first partitions to their starts that are missing, truncated or due to be read again.
@@ -65,14 +65,14 @@ type Index interface {
 	// Add adds a chunk, and then moves the bookmark to its end. It may return ErrMoved, ErrNoRoom or ErrYields.
 	// The bookmark never passes an id that is not added.
 	Add(ctx context.Context, c *refill.Chunk) error
-	// Lead makes this process the topic's reader for a moment, unless there is another. It then returns since when that one
-	// reads, and otherwise 0. While the topic rests, only a caller that is in a hurry becomes its reader.
-	Lead(ctx context.Context, since int64, isInHurry bool) (otherSince int64, err error)
-	// Rest says that the reader has finished, and that no other need begin for a while.
-	Rest(ctx context.Context, d time.Duration)
-	// TakeLook reports whether this process is the one that looks at the idle topic. No other is then, for the time d.
-	// It does not affect Lead.
-	TakeLook(ctx context.Context, d time.Duration) (bool, error)
+	// AcquireReaderLease makes this process the topic's reader for a moment, and returns 0. If there is another, it returns since
+	// when that one reads. Soon after a release, only a caller that is in a hurry gets the lease.
+	AcquireReaderLease(ctx context.Context, since int64, isInHurry bool) (otherSince int64, err error)
+	// ReleaseReaderLease says that the reader has finished, and that no other need begin for the time d.
+	ReleaseReaderLease(ctx context.Context, d time.Duration)
+	// ReserveIdleCheck reports whether this process is the one that looks at the idle topic. No other is then, for the time d.
+	// It does not affect AcquireReaderLease.
+	ReserveIdleCheck(ctx context.Context, d time.Duration) (bool, error)
 }
 
 // Config connects a Filler with the rules and the store.

@@ -192,9 +192,9 @@ func (x fleetIndex) Bookmarks(context.Context, int) ([]int64, error) {
 	return []int64{x.bookmark.Load()}, nil
 }
 
-func (x fleetIndex) Attend(context.Context, time.Duration) (refill.Standing, error) {
+func (x fleetIndex) SyncRoster(context.Context, time.Duration) (refill.RosterStatus, error) {
 	defer x.call()()
-	return refill.Standing{WentBackAt: x.wentBackAt}, nil
+	return refill.RosterStatus{WentBackAt: x.wentBackAt}, nil
 }
 
 func (x fleetIndex) NoteWentBack(_ context.Context, at int64) error {
@@ -224,7 +224,7 @@ func (x fleetIndex) Add(_ context.Context, c *refill.Chunk) error {
 	return nil
 }
 
-func (x fleetIndex) Lead(_ context.Context, since int64, isInHurry bool) (int64, error) {
+func (x fleetIndex) AcquireReaderLease(_ context.Context, since int64, isInHurry bool) (int64, error) {
 	defer x.call()()
 	switch {
 	case x.reader == x.pod, time.Now().After(x.leadEnds), x.reader == nil && isInHurry:
@@ -236,14 +236,14 @@ func (x fleetIndex) Lead(_ context.Context, since int64, isInHurry bool) (int64,
 	return x.since, nil
 }
 
-func (x fleetIndex) Rest(_ context.Context, d time.Duration) {
+func (x fleetIndex) ReleaseReaderLease(_ context.Context, d time.Duration) {
 	defer x.call()()
 	if x.reader == x.pod || time.Now().After(x.leadEnds) {
 		x.reader, x.leadEnds = nil, time.Now().Add(d)
 	}
 }
 
-func (x fleetIndex) TakeLook(_ context.Context, d time.Duration) (bool, error) {
+func (x fleetIndex) ReserveIdleCheck(_ context.Context, d time.Duration) (bool, error) {
 	defer x.call()()
 	if time.Now().Before(x.lookEnds) {
 		return false, nil

@@ -39,7 +39,7 @@ func (r *round) readInTurn(ctx context.Context, p *partition, c *refill.Chunk) e
 	turn.onWait = func() {
 		r.update(func() { hasLeft = r.filler.isShared() && !r.clock.IsRunning() })
 		if hasLeft {
-			r.index.Rest(ctx, restPause-quickPause)
+			r.index.ReleaseReaderLease(ctx, restPause-quickPause)
 		}
 	}
 	leave, err := r.filler.readers.enter(ctx, MaxReaders, turn)
@@ -177,7 +177,6 @@ func (t *Topic) recordsOf(ctx context.Context, h *wire.BatchHeader, batch []byte
 		if !isWhole {
 			r.Offset, r.End = -1, h.BaseOffset+int64(h.LastOffsetDelta)+1
 		}
-		r.LacksSchema = t.IDsBy.Compare != "" && r.Sum != 0 // the whole value stands in for the compared parts
 		if h.LogAppendTime() {
 			r.Timestamp = h.MaxTimestamp
 		}

@@ -21,10 +21,11 @@ type round struct {
 	began        time.Time
 	clockAtStart int64
 	isIdle       bool
+	isFirstLook  bool // see refill.FirstLook
 	closesGap    bool // otherwise no id is known to be missing, and the round only follows the topic
 
 	partitions []partition
-	standing   refill.Standing
+	roster     refill.RosterStatus
 	hasRead    bool // or it has waited for another reader
 }
 
@@ -36,6 +37,7 @@ func (t *topic) newRound() (r *round, isUp bool) {
 		t.holds()
 		r.closesGap = !t.gap.IsClosed()
 		r.isIdle = !r.closesGap && t.activity.IsIdle(now())
+		r.isFirstLook = t.firstLook.BeginRound(r.isIdle)
 		r.clockAtStart = t.clock.Read(now())
 		select {
 		case <-t.wake: // this round is the answer
@@ -44,6 +46,7 @@ func (t *topic) newRound() (r *round, isUp bool) {
 	})
 	if r.epoch != t.lastEpoch { // a new gap gets all its tries
 		t.lastEpoch, t.failures = r.epoch, 0
+		t.undamaged = nil
 	}
 	return r, isUp
 }
@@ -63,7 +66,7 @@ var errOtherReader = errors.New("another Oncegate reads the topic")
 func (r *round) lead(ctx context.Context, isInHurry bool) error {
 	var stoodStill int64 // how far the topic's clock is behind the real one
 	r.update(func() { stoodStill = now() - r.clock.Read(now()) })
-	since, err := r.index.Lead(ctx, r.clockAtStart+stoodStill, isInHurry)
+	since, err := r.index.AcquireReaderLease(ctx, r.clockAtStart+stoodStill, isInHurry)
 	if err != nil || since == 0 {
 		return err
 	}
@@ -85,11 +88,11 @@ func (r *round) isOwnTurn(ctx context.Context) (bool, error) {
 	}
 	defer leave()
 	if r.isIdle {
-		return r.index.TakeLook(ctx, idlePause-quickPause)
+		return r.index.ReserveIdleCheck(ctx, idlePause-quickPause)
 	}
 	err := r.lead(ctx, false)
 	if err == errOtherReader {
-		err = r.attend(ctx)
+		err = r.syncRoster(ctx)
 		return err == nil && r.isInDoubt(), err
 	}
 	return err == nil, err
@@ -106,12 +109,12 @@ func (r *round) sightingPause() int64 {
 // run returns nil if all bookmarks have reached their ends, whoever has moved them. A partition that fails stops no other.
 func (r *round) run(ctx context.Context) error {
 	needsLacks := r.closesGap || now()-r.sightedAt >= r.sightingPause()
-	if !needsLacks && r.failures == 0 && r.busyRounds == 0 && !r.isInDoubt() {
+	if !needsLacks && !r.isFirstLook && r.failures == 0 && r.busyRounds == 0 && !r.isInDoubt() {
 		if isOwn, err := r.isOwnTurn(ctx); !isOwn {
 			return err
 		}
 	}
-	defer r.index.Rest(ctx, restPause-quickPause)
+	defer r.index.ReleaseReaderLease(ctx, restPause-quickPause)
 	if err := r.survey(ctx); err != nil {
 		return err
 	}
@@ -148,6 +151,9 @@ const (
 	impatientRounds = 3
 )
 
+// firstLookPatience leaves time to read the other leaders' partitions before writes go on.
+const firstLookPatience = refill.MaxStall * time.Millisecond * 2 / 3
+
 // survey finds the topic's partitions with their ends, and gives each a bookmark.
 func (r *round) survey(ctx context.Context) (err error) {
 	kafka := r.kafka()
@@ -161,14 +167,19 @@ func (r *round) survey(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := r.attend(ctx); err != nil {
+	if err := r.syncRoster(ctx); err != nil {
 		return err
 	}
-	mustBegin := func(p *partition) bool { return r.standing.MustReread || refill.MustBegin(bookmarks[p.index], p.end) }
+	if r.roster.Damage == refill.NoDamage {
+		r.undamaged = bookmarks
+	}
+	mustBegin := func(p *partition) bool { return r.roster.MustReread || refill.MustBegin(bookmarks[p.index], p.end) }
 	// A leader that hangs must not use up the time for which writes wait. The other partitions are read meanwhile, and the
 	// next round may find its successor.
 	if r.closesGap && r.busyRounds < impatientRounds {
 		kafka.patience = leaderPatience + time.Duration(r.busyRounds)*time.Second
+	} else if r.isFirstLook {
+		kafka.patience = firstLookPatience
 	}
 	kafka.findOffsets(ctx, r.Topic, r.partitions, now()-r.Window, mustBegin)
 	if err := r.dropFormerLeaders(ctx, bookmarks); err != nil {
@@ -208,6 +219,9 @@ func (r *round) begin(ctx context.Context, bookmarks []int64) (err error) {
 		var lack refill.Lack
 		r.withGrowth(int(p.index), func(g *refill.Growth) { lack = g.LackAt(r.Terms, p.start, p.oldest, retention, now()) })
 		starts = append(starts, refill.Start{Offset: p.start, End: p.end, IsTruncated: bookmarks[p.index] > p.end, Lack: lack})
+		if int(p.index) < len(r.undamaged) {
+			starts[p.index].Undamaged = r.undamaged[p.index]
+		}
 	}
 	if !slices.ContainsFunc(starts, func(s refill.Start) bool { return s.Offset >= 0 }) {
 		return nil

@@ -12,24 +12,24 @@ import (
 
 // This file finds out whether the store is wrong although no reading fails, and says so.
 
-// attend keeps this process's party on the topic's roster, and learns what the others have done.
-func (r *round) attend(ctx context.Context) (err error) {
+// syncRoster keeps this process's party on the topic's roster, and learns what the others have done.
+func (r *round) syncRoster(ctx context.Context) (err error) {
 	pause := restPause
 	if r.isIdle { // the process that has the next look may die
 		pause = 2 * idlePause
 	}
-	if r.standing, err = r.index.Attend(ctx, pause); err != nil {
+	if r.roster, err = r.index.SyncRoster(ctx, pause); err != nil {
 		return err
 	}
 	r.update(func() {
-		if r.standing.HasCompany { // it must soon be noticed when one of them goes
+		if r.roster.Damage != refill.NoDamage { // it must soon be noticed when its cause has gone
 			r.activity.Note(now())
 		}
 		// A reading that closes a gap shows its own progress.
-		r.isSpoiled = r.isSpoiled || r.standing.IsSpoiled && !(r.closesGap && r.standing.MustReread)
-		r.wentBackAt = max(r.wentBackAt, r.standing.WentBackAt)
+		r.isSpoiled = r.isSpoiled || r.roster.Damage == refill.Anywhere && !(r.closesGap && r.roster.MustReread)
+		r.wentBackAt = max(r.wentBackAt, r.roster.WentBackAt)
 	})
-	if r.standing.Yields {
+	if r.roster.Yields {
 		return ErrYields
 	}
 	return nil
@@ -38,7 +38,7 @@ func (r *round) attend(ctx context.Context) (err error) {
 // isInDoubt reports whether this process must look at the topic itself, whoever follows it.
 func (r *round) isInDoubt() (is bool) {
 	r.update(func() { is = r.isSpoiled || r.behindSince != 0 })
-	return is || r.standing.MustReread || len(r.shortfalls) > 0
+	return is || r.roster.MustReread || len(r.shortfalls) > 0
 }
 
 // checkEnds notices a log that has gone back. Its lost ids stay in the store: a replay may be waiting already, and would come

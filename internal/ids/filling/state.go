@@ -83,7 +83,8 @@ func (f *Filler) Prefer(name string) {
 
 // meetWrite is holds for a write that has come. The lock is held.
 func (t *topic) meetWrite() (holds bool) {
-	if wasIdle := t.activity.Note(now()); wasIdle {
+	wasIdle := t.activity.Note(now())
+	if endsPause := t.firstLook.NoteWrite(now()); wasIdle || endsPause {
 		signal(t.wake)
 	}
 	holds = t.holds()
@@ -102,7 +103,7 @@ func (t *topic) holds() bool {
 		t.total = 0
 		signal(t.wake)
 	}
-	holds := isUp && !t.isLeftOut && t.gap.Holds(t.Terms, clock)
+	holds := isUp && !t.isLeftOut && (t.gap.Holds(t.Terms, clock) || t.firstLook.Holds(t.Terms, t.left, now()))
 	if !holds && isClosed(t.awaited) {
 		t.awaited = make(chan struct{})
 		t.clock.Stop(now())

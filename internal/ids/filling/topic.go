@@ -66,11 +66,12 @@ type topic struct {
 	growths     []refill.Growth // by partition; they outlast a change of the rule
 	isLeftOut   bool
 	isOver      bool
-	isSpoiled   bool // see refill.Standing; it lasts until the topic has been read again
+	isSpoiled   bool // it has damage anywhere; that lasts until the topic has been read again
 	wentBackAt  int64
 	behindSince int64 // the topic had records then that are not read yet; 0 if its last round was quick
 	activity    pace.Activity
-	awaited     chan struct{} // closed while a write waits for the gap
+	firstLook   refill.FirstLook
+	awaited     chan struct{} // closed while a write waits
 	// clock gives the gap its time. It runs only while the topic is read or awaited, so no gap expires in a queue.
 	clock pace.Stopwatch
 
@@ -79,6 +80,7 @@ type topic struct {
 	learners     []*refill.Learner          // by partition
 	sightedAt    int64                      // when its lacks were last read
 	shortfalls   map[int32]refill.Shortfall // by partition, until they are judged
+	undamaged    []int64                    // by partition; see refill.Start
 	gapClosedAt  int64
 	valuesAreOld bool
 	policyAt     time.Time // when its cleanup.policy was last asked for
@@ -119,6 +121,10 @@ func (t *topic) run(ctx context.Context) {
 
 // endRound records the result of a round, and returns how long the topic pauses.
 func (t *topic) endRound(r *round, err error) time.Duration {
+	// A connection may have gone stale in the pause, so the first write also waits for the quick tries.
+	if r.isFirstLook && (err == nil || errors.Is(err, errBusy) || isLasting(err) || t.failures+1 >= quickTries) {
+		t.update(t.firstLook.End)
+	}
 	if errors.Is(err, errBusy) { // nothing has failed, so writes still wait
 		t.busyRounds++
 		return quickPause
@@ -143,7 +149,7 @@ func (t *topic) endRound(r *round, err error) time.Duration {
 			t.activity.Note(now())
 		}
 		isIdle = r.isIdle && t.activity.IsIdle(now()) // only an idle round has announced the long pause
-		t.isSpoiled = r.standing.IsSpoiled && !r.standing.MustReread
+		t.isSpoiled = r.roster.Damage == refill.Anywhere && !r.roster.MustReread
 		t.behindSince = 0
 		if !r.closesGap && r.hasRead && time.Since(r.began).Milliseconds() > refill.MaxWait {
 			t.behindSince = r.began.UnixMilli() // all that has come since is still to be read

@@ -51,8 +51,8 @@ func (r *Reader) request(ctx context.Context, from int64, size int32) (*kmsg.Fet
 
 // fetch reads batches from an offset on, and records the high watermark. The broker may wait for
 // batches, but for at most half of the time until ctx's deadline.
-func (r *Reader) fetch(ctx context.Context, from int64, wait time.Duration) ([]byte, error) {
-	req, err := r.request(ctx, from, fetchBytes)
+func (r *Reader) fetch(ctx context.Context, from int64, size int32, wait time.Duration) ([]byte, error) {
+	req, err := r.request(ctx, from, size)
 	if err != nil {
 		return nil, err
 	}

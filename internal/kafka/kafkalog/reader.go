@@ -53,6 +53,7 @@ type Span struct {
 	From     int64
 	End      int64         // an offset, ToCommitted or ToLeadersEnd
 	Reads    int           // the maximum number of reads of 1 MiB; 0 for no limit
+	Bytes    int32         // the size of a read, if it is not 1 MiB
 	Patience time.Duration // how long to wait for followers that make no progress
 	// SkipDeleted makes the reader go on at the log's start if Kafka has deleted the next record.
 	SkipDeleted bool
@@ -123,7 +124,7 @@ func (r *Reader) walk(ctx context.Context, s Span, each func(*wire.BatchHeader, 
 				return from, sarama.ErrOffsetOutOfRange
 			}
 		}
-		next, err := r.readNext(ctx, from, each)
+		next, err := r.readNext(ctx, from, cmp.Or(s.Bytes, fetchBytes), each)
 		if s.SkipDeleted && errors.Is(err, sarama.ErrOffsetOutOfRange) {
 			next, err = r.skipDeleted(ctx, from)
 		} else if s.End == ToCommitted {
@@ -175,13 +176,13 @@ const (
 // An empty response below the high watermark is not the end of the log. Kafka 3.6 and 3.7 send one if
 // remote storage takes longer than the request waits. Later versions send one after a timeout of their
 // own. The request is then repeated with a longer wait, which the reader keeps.
-func (r *Reader) readNext(ctx context.Context, from int64, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
+func (r *Reader) readNext(ctx context.Context, from int64, size int32, each func(*wire.BatchHeader, []byte)) (next int64, err error) {
 	for checked := false; ; {
 		var wait time.Duration
 		if from < r.highWatermark { // at the end, the broker would wait for new records
 			wait = r.wait
 		}
-		batches, err := r.fetch(ctx, from, wait)
+		batches, err := r.fetch(ctx, from, size, wait)
 		if err != nil {
 			return from, err
 		}

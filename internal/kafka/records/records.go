@@ -153,6 +153,14 @@ func (b *Batch) leaveRoom() {
 	}
 }
 
+// Offset returns the offset of record i of a stored batch, from which compaction may have removed others.
+func (b *Batch) Offset(i int) int64 {
+	if b.deltas != nil {
+		return b.header.BaseOffset + b.deltas[i]
+	}
+	return b.header.BaseOffset + int64(i)
+}
+
 // offsetDelta returns the offset in its batch of a record that can be parsed.
 func offsetDelta(record []byte) int64 {
 	_, n := varint(record[1:]) // the timestamp

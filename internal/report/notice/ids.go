@@ -107,7 +107,7 @@ var (
 		NeedsEnforce: true,
 	})
 	EntriesOfOthers = aboutIDs.declare(Kind{
-		Text:         "an Oncegate with another rule or Schema Registry has read a topic's ids into the store, so conflicts or repeats may go unnoticed here",
+		Text:         "an Oncegate with a shorter window or another Schema Registry has read a topic's ids into the store, so repeats may go unnoticed here",
 		Remedy:       "finish the rollout, or stop that Oncegate. The topic is read again some 20 seconds after it has gone",
 		Level:        NotProtected,
 		Ends:         CauseIsGone,

@@ -64,11 +64,11 @@ var (
 		Help:   "The field `detail` names the parts. If one marks a message that is [sent again on purpose](rules.md#repeats-that-differ), make it part of the id or of `compare=`",
 	})
 	RepeatUncompared = aboutRepeats.declare(Kind{
-		Text:   "a message was skipped although conflict=reject could not compare it, since its id was stored under another compare=",
-		Remedy: "give all Oncegates the same rule. With a dead-letter topic, 'oncegate restore --topic TOPIC --conflicts --dry-run' shows whether it was a conflict. With IDEMPOTENCY_REBUILD=on, a shared store then corrects itself; otherwise this can happen for one window",
+		Text:   "a message with a known id was skipped uncompared, since its original could not be read",
+		Remedy: "with a dead-letter topic, 'oncegate restore --topic TOPIC --conflicts --dry-run' shows whether it was a conflict. Give Oncegate a user with READ on the topic, and keep its messages for the whole window",
 		Level:  MayBeLost,
 		Ends:   QuietDay,
-		Help:   "The rule's [`compare=` has changed](rules.md#conflicts), or another Oncegate has another one. A dry run of `oncegate restore` shows whether the message was a conflict",
+		Help:   "Oncegate [needs the original](rules.md#conflicts) after a change of `compare=`, or after a race. It was deleted, its offset is unknown, READ is missing, or Kafka was too slow. A dry run of `oncegate restore` shows whether the message was a conflict",
 	})
 	LogWentBack = aboutRepeats.declare(Kind{
 		Text:         "Kafka has lost stored messages of a topic while their ids are still known, so they are skipped when they are sent again",

@@ -20,7 +20,7 @@ import (
 // only its newest writes, and the bookmark is written after its ids. So a failover takes both back, and only the gap is read.
 //
 // Its name is "oncegate:read:{N}:TOPIC:IDENTITY:WINDOW:PARTITION". N is the lowest number that a cluster puts on this master.
-// IDENTITY is a digest of all that the entries depend on, so the topic is read again for another compare= or conflict=.
+// IDENTITY also covers compare= and conflict=, as in the releases that share these bookmarks. So such a change reads the topic once.
 // Its value is a refill.Bookmark as text: "OFFSET END BEGUN BEFORE UNTIL". The word "again" may follow. Release 0.7.0 drops that
 // word, which only makes a reading stop at 80 % of the memory.
 //
@@ -193,7 +193,8 @@ func (x *index) Begin(ctx context.Context, starts []refill.Start) error {
 	return err
 }
 
-// lead is Index.Lead. Its arguments are the new value, its lifetime, the process, and the value that counts as none.
+// lead is Index.AcquireReaderLease. Its arguments are the new value, its lifetime, the process,
+// and the value that counts as none.
 const lead = `local was = redis.call('GET', KEYS[1]) or ARGV[4]
 if was ~= ARGV[4] and string.match(was, '%S*$') ~= ARGV[3] then return was end
 redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2])
@@ -236,7 +237,7 @@ func (x *index) keepLead(ctx context.Context) (stop func()) {
 	return func() { close(stopped) }
 }
 
-func (x *index) Lead(ctx context.Context, since int64, isInHurry bool) (otherSince int64, err error) {
+func (x *index) AcquireReaderLease(ctx context.Context, since int64, isInHurry bool) (otherSince int64, err error) {
 	none := ""
 	if isInHurry {
 		none = resting
@@ -251,6 +252,6 @@ func (x *index) Lead(ctx context.Context, since int64, isInHurry bool) (otherSin
 	return otherSince, nil
 }
 
-func (x *index) Rest(ctx context.Context, d time.Duration) {
+func (x *index) ReleaseReaderLease(ctx context.Context, d time.Duration) {
 	_, _ = x.swapReader(ctx, resting, d, "") // otherwise the entry expires
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/ids/compared"
 )
 
 // nearKey is an id that this process has stored, or has found in the log. Its window counts from its claim, so it expires no later
@@ -75,9 +74,7 @@ func (c *nearCache) lookUp(b *Batch) {
 	for i := range b.Records {
 		r := &b.Records[i]
 		at, number := c.keys.Newest(r.Key)
-		// After a change of compare=, filling gives the store's entry the new digests.
-		isOutdated := b.IsFilled && compared.CoverageOf(r.Sum, r.Fine).IsOther(compared.CoverageOf(at.Sum, at.Fine))
-		if number != 0 && now < *c.untilOf(number) && *c.isOwnOf(number) && !isOutdated {
+		if number != 0 && now < *c.untilOf(number) && *c.isOwnOf(number) {
 			b.Held[i] = keys.Held{Stored: true, Place: at}
 		}
 	}

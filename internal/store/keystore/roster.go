@@ -106,13 +106,13 @@ func (x *index) roster(ctx context.Context, list string) (refill.Roster, error) 
 	return parseRoster(values...), err
 }
 
-func (x *index) Attend(ctx context.Context, pause time.Duration) (refill.Standing, error) {
+func (x *index) SyncRoster(ctx context.Context, pause time.Duration) (refill.RosterStatus, error) {
 	r, err := x.roster(ctx, "")
 	now := time.Now().UnixMilli()
 	if renewal, isDue := r.Renewal(x.party, pause.Milliseconds(), now); isDue && err == nil {
 		r, err = x.roster(ctx, listOf(renewal))
 	}
-	return r.Standing(x.party, x.begun.Load(), now), err
+	return r.RosterStatus(x.party, x.begun.Load(), now), err
 }
 
 func (x *index) NoteWentBack(ctx context.Context, at int64) error {

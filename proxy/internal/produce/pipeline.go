@@ -57,6 +57,9 @@ func (c *Config) InitSteps() *Config {
 	c.stamping = stamping.Config{Common: c.Common, Stamp: c.Stamp, RaiseAcks0: c.RaiseAcks0, Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts}
 	c.doubts.MaxBytes, c.doubts.MaxAge = c.MemoryBudget/8, c.GiveUp
 	c.writer.Common, c.writer.ConnGeneration = c.Common, c.ConnGeneration
+	if c.Keys != nil {
+		c.Originals.Client, c.Originals.Cluster, c.Originals.Bytes = &c.Leaders, c.Cluster, c.Keys.Bytes/4
+	}
 	c.keying = keying.Config{Common: c.Common, Keys: c.Keys, Windows: c.Windows}
 	return c
 }

@@ -63,23 +63,27 @@ func TestFillingUnderObserveChangesNoEntryOfOthers(t *testing.T) {
 	}
 }
 
-func TestFillingMendsWhatARivalHasWritten_Slow(t *testing.T) {
+func TestFillingMendsWhatAShorterWindowHasWritten_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
-	before, server := NewRig(t), redis.Start(t)
-	pay(before, t, "a11")
-	r := podOn(t, before.Broker, Sharing(t, server), filling, Ruled(byAmount), func(c *proxy.Config) { c.Keys.Rules[0].Window = week })
-	awaitWhole(t, r)
-	own, _ := onlyEntry(t, clientOf(t, server))
-	rival := podOn(t, before.Broker, Sharing(t, server), filling, Ruled(keyed.Rule{Parts: "json:id"}))
-	awaitWhole(t, rival)
+	server := redis.Start(t)
+	store := clientOf(t, server)
+	r := NewRig(t, Sharing(t, server), filling, Ruled(byAmount), func(c *proxy.Config) { c.Keys.Rules[0].Window = week })
+	pay(r, t, "a11")
+	own, _ := onlyEntry(t, store)
+	shorter := podOn(t, r.Broker, Sharing(t, server), filling, Ruled(keyed.Rule{Parts: "json:id"}))
+	awaitWhole(t, shorter)
 	r.Logged(t, notice.EntriesOfOthers.Text)
-	if value, life := onlyEntry(t, clientOf(t, server)); value == own || life < week/2 {
-		t.Errorf("beside the rival, the entry is %q for %v", value, life)
+	if value, life := onlyEntry(t, store); value != own || life < week/2 {
+		t.Errorf("beside the shorter window, the entry is %q for %v", value, life)
 	}
-	rival.Shutdown(t.Context())
+	pay(shorter, t, "b11")
+	shorter.Shutdown(t.Context())
 	r.Logged(t, "no longer holds")
-	Expect(t, "a conflict", pay(r, t, "a21"), wire.InvalidRecord)
+	for _, name := range store.Keys(t.Context(), "oncegate:"+strings.Repeat("?", 16)).Val() {
+		Expect(t, "an entry has the longer window", store.TTL(t.Context(), name).Val() > week/2, true)
+	}
+	Expect(t, "conflicts", []int16{pay(r, t, "a21"), pay(r, t, "b21")}, []int16{wire.InvalidRecord, wire.InvalidRecord})
 }
 
 // The process has its own copy of the entry, with the earlier digests.
@@ -88,7 +92,6 @@ func TestFillingAfterAChangeOfCompareWithoutARestart(t *testing.T) {
 	server := redis.Start(t)
 	r := NewRig(t, Sharing(t, server), filling, Ruled(keyed.Rule{Parts: "json:id"}))
 	pay(r, t, "a11")
-	pay(r, t, "b11") // its claim brings the first outcome to the store. One that comes after the change is mended only later
 	rule := *r.RuleStates()[0].Rule
 	rule.Compare, rule.RejectConflicts = byAmount.Compare, true
 	r.SetKeyRules([]keyed.Rule{rule})

@@ -7,10 +7,10 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"golang.org/x/time/rate"
-
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/originals"
+	"github.com/oncegate/oncegate/internal/ids/originals/plan"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -24,13 +24,15 @@ import (
 const (
 	sureReads = 4         // it gets more only while reads are to spare
 	maxBytes  = 256 << 10 // of its skipped records, but for the last one. Their originals may take four times as much
+	nearBytes = 16 << 10  // originals that lie so close share a read
 )
 
 // examination is the work on one sample.
 type examination struct {
 	*counts.Sample
 	study  *Study
-	pace   *rate.Limiter
+	pace   budget
+	sizer  plan.Sizer
 	id     *identity.Identity
 	reader identity.Reader
 	census *fields.Census // may be nil
@@ -59,8 +61,9 @@ const (
 	otherID
 )
 
-func (s *Study) newExamination(ctx context.Context, sample *counts.Sample, pace *rate.Limiter) (e *examination, err error) {
+func (s *Study) newExamination(ctx context.Context, sample *counts.Sample, pace budget) (e *examination, err error) {
 	e = &examination{Sample: sample, study: s, pace: pace, reader: identity.Reader{Registry: s.Registry, Topic: sample.Topic}}
+	e.sizer.MaxGap = nearBytes
 	if e.id, err = identity.Of(sample.Identity); err != nil {
 		return nil, err
 	}
@@ -104,18 +107,22 @@ func (e *examination) readOriginals(ctx context.Context) {
 			p.place = unread
 		}
 	}
-	for reads := 0; reads < sureReads || e.pace.Tokens() > sureReads; reads++ {
+	for reads := 0; reads < sureReads || e.pace.reads.Tokens() > sureReads; reads++ {
 		left := slices.DeleteFunc(slices.Clone(e.pairs), func(p *pair) bool { return p.place != notAsked })
-		if len(left) == 0 || e.isFull() || reads > 0 && e.pace.Wait(ctx) != nil {
+		if len(left) == 0 || e.isFull() || reads > 0 && e.pace.reads.Wait(ctx) != nil {
 			break
 		}
 		// One read may bring all of a partition's. The last sure one is for the newest, since Kafka loses the end of a log first.
 		partition := left[rand.N(len(left))].Partition
 		left = slices.DeleteFunc(left, func(p *pair) bool { return p.Partition != partition })
-		if reads == sureReads-1 {
+		isInDebt := reads > 0 && e.pace.spareBytes() < 0
+		if reads == sureReads-1 || isInDebt {
 			left = left[len(left)-1:]
 		}
 		e.readOnce(ctx, left)
+		if isInDebt {
+			break
+		}
 	}
 	e.pairs = slices.DeleteFunc(e.pairs, func(p *pair) bool { return p.place == notAsked })
 }
@@ -124,25 +131,45 @@ func (e *examination) isFull() bool { return e.bytes >= 4*maxBytes }
 
 // readOnce reads from the first of some originals in one partition.
 func (e *examination) readOnce(ctx context.Context, wanted []*pair) {
-	first, hasBatches := wanted[0], false
+	first, size, got := wanted[0], e.sizeFor(wanted), 0
 	var next int64
 	// After an error, checkLosses asks where the log ends.
 	_ = e.study.client.Log(e.study.Cluster, e.Topic, first.Partition).Run(ctx, func(log *kafkalog.Reader) (err error) {
-		next, err = log.ReadUpTo(ctx, first.Offset, first.Offset+1, 1, func(h *wire.BatchHeader, raw []byte) {
-			hasBatches = true
+		next, err = originals.Fetch(ctx, log, &e.sizer, first.Offset, size, func(h *wire.BatchHeader, raw []byte) {
+			got += len(raw)
 			e.searchBatch(ctx, h, raw, wanted)
 		})
 		return err
 	})
+	e.pace.pay(max(got, int(size))) // the broker may also have sent a part of the next batch
 	for _, p := range wanted {
 		switch {
 		case p.place != notAsked, e.isFull():
 		case p.Offset < next: // retention or compaction has removed it
 			p.place = unread
-		case !hasBatches && next <= first.Offset:
+		case got == 0 && next <= first.Offset:
 			p.place = noRecord
 		}
 	}
+}
+
+// sizeFor returns the size of a read from the first of some originals.
+func (e *examination) sizeFor(wanted []*pair) int32 {
+	size := int(e.sizer.Size(func(yield func(int64) bool) {
+		for _, p := range wanted {
+			if !yield(p.Offset) {
+				return
+			}
+		}
+	}))
+	if len(wanted) > 1 { // a sample has too few reads to spend one on learning the size of a batch
+		size = max(size, nearBytes)
+	}
+	if e.needsUsualFields() {
+		const neighbours = 8 // a field is usual if several messages have it
+		size = max(size, nearBytes, neighbours*wanted[0].skipped.Bytes())
+	}
+	return int32(min(size, plan.MaxBytes, max(nearBytes, e.pace.spareBytes())))
 }
 
 // searchBatch looks for originals in a stored batch. Its other records show which fields are usual.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/time/rate"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -19,10 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
-// Conflicts and repeats each have these limits, so that neither crowds out the other. A read brings up to a MiB.
 const (
-	readEach      = time.Second
-	readsAtOnce   = 32 // after a quiet time
 	sampleTimeout = 20 * time.Second
 	maxParts      = 20 // that are remembered for a topic
 	censusTopics  = 50 // whose usual fields are remembered
@@ -88,8 +84,8 @@ func (s *Study) Start(from *counts.Messages) (stop func()) {
 func (s *Study) Sweep() { s.client.Sweep(time.Now()) }
 
 func (s *Study) run(ctx context.Context, samples *counts.Samples, add func(context.Context, *examination)) {
-	pace := rate.NewLimiter(rate.Every(readEach), readsAtOnce)
-	for pace.Wait(ctx) == nil { // for the first read. Waiting before the choice gets the newest sample
+	pace := newBudget()
+	for pace.awaitSample(ctx) == nil { // waiting before the choice gets the newest sample
 		sample := samples.Next(ctx)
 		if sample == nil {
 			return

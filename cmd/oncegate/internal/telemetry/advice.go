@@ -17,6 +17,9 @@ func (s *status) advise(one *sign) {
 	if r != nil && r.Rule.Observe && one.kind == notice.RuleNeedsRegistry { // its messages are stored
 		one.level = notice.NotProtected
 	}
+	if r != nil && one.kind == notice.RepeatUncompared && s.acceptsConflicts(r.Name) {
+		one.level = notice.Info
+	}
 	if one.cause != notice.OfRepeats || one.level == notice.WritesFail {
 		return
 	}
@@ -54,12 +57,11 @@ func (s *status) advise(one *sign) {
 		return
 	}
 	one.what = "the rule " + r.Name + " has skipped " + share(r.LeftOut)
-	accepting := s.acceptingRules.Load()
 	switch {
 	case onlyRetimed:
 		one.level = notice.Info
 		one.remedy = "if they are repeats with a new time, " + compareAdvice(found) + ", so that only real conflicts count; if each time is an event of its own, add that field to the identity"
-	case accepting != nil && slices.Contains(*accepting, r.Name):
+	case s.acceptsConflicts(r.Name):
 		one.level = notice.Info
 		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + findIDAdvice(one.Topic)
 	case r.Rule.DeadLetter != "" && r.Rule.Compare != "":
@@ -101,4 +103,10 @@ func howTheyDiffer(found conflicts.Finding) string {
 		return fmt.Sprintf(". The %d that were compared differ only in %s", found.Retimed, found.Parts())
 	}
 	return ""
+}
+
+// acceptsConflicts reports whether a rule says conflict=drop.
+func (s *status) acceptsConflicts(rule string) bool {
+	accepting := s.acceptingRules.Load()
+	return accepting != nil && slices.Contains(*accepting, rule)
 }

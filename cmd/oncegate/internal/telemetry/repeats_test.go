@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/raw"
@@ -103,13 +104,25 @@ func TestAFloodOfRepeatsCostsFewReadsAndHidesNothing(t *testing.T) {
 
 func TestARepeatThatCantBeComparedIsNoAllClear(t *testing.T) {
 	t.Parallel()
-	rule := comparingOrders()
-	rule.RejectConflicts = true
-	r := newPageWith(t, rule)
-	r.twice(payments(0, 0), payments(0, 0))
-	r.await(notice.Protected)
-	rule.Compare = "json:created_at"
-	r.proxy.SetKeyRules([]keyed.Rule{rule})
-	r.produce(r.dial("shop"), payments(0, 1))
-	r.await(notice.MayBeLost, "could not compare it")
+	for _, rejects := range []bool{false, true} {
+		rule := comparingOrders()
+		rule.RejectConflicts = rejects
+		r := newPageWith(t, rule)
+		r.twice(payments(0, 0), payments(0, 0))
+		r.await(notice.Protected)
+		r.broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+			r.broker.KeepControl()
+			resp, denied := req.ResponseKind().(*kmsg.FetchResponse), kmsg.FetchResponseTopicPartition{ErrorCode: wire.TopicAuthorizationFailed}
+			resp.Topics = []kmsg.FetchResponseTopic{{Topic: "orders", Partitions: []kmsg.FetchResponseTopicPartition{denied}}}
+			return resp, nil, true
+		})
+		rule.Compare = "json:created_at"
+		r.proxy.SetKeyRules([]keyed.Rule{rule})
+		r.produce(r.dial("shop"), payments(0, 1))
+		r.await(notice.MayBeLost, "skipped uncompared")
+		if !rejects {
+			r.server.AcceptConflicts([]string{"orders json:id"})
+			r.await(notice.Protected, "skipped uncompared")
+		}
+	}
 }

@@ -1,16 +1,12 @@
 package refill
 
-import (
-	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/ids/compared"
-)
+import "github.com/oncegate/oncegate/dedup/keys"
 
 // Author decides what a record does to its entry in a shared store.
 type Author struct {
-	Window   int64
-	Adds     int64 // the window of a new entry
-	Renews   int64 // that of an entry which is written again. It is too short for no rule that is enforced
-	HasRival bool  // other terms are enforced now
+	Window int64
+	Adds   int64 // the window of a new entry
+	Renews int64 // that of an entry which is written again. It is too short for no rule that is enforced
 
 	// An observer changes only what its own terms have written. An entry does not show its window, nor a claim its digests.
 	Observes                bool
@@ -25,39 +21,30 @@ type Change struct {
 }
 
 // Overrule decides on the entry that a shared store has for a record's id. isEarly says that the record was there before
-// its partition's bookmark, so it may have been stored under a shorter window, or other options.
+// its partition's bookmark, so it may have been stored under a shorter window.
 func (a Author) Overrule(id *ID, held keys.Held, isEarly bool) Change {
 	c := a.enforcing(id, held, isEarly)
 	isOwn := a.OwnsClaims
 	if held.Stored {
-		isOwn = a.OwnsWindows && c.Place == held.Place
+		isOwn = a.OwnsWindows && held.Place.Sum == id.Place.Sum && held.Place.Fine == id.Place.Fine
 	}
-	if c.Until != 0 && a.Observes && (!isOwn || hasOtherParts(id, held)) {
+	if c.Until != 0 && a.Observes && !isOwn {
 		return Change{IsLeft: true}
 	}
 	return c
 }
 
 // enforcing is Overrule under enforce. Oncegate may not ask how long an entry lives. So it writes one again only if it may end
-// too early, or can't be compared.
+// too early. It keeps its digests: a rule that can't compare them reads the original.
 func (a Author) enforcing(id *ID, held keys.Held, isEarly bool) Change {
 	switch until := id.At + a.Renews; {
 	case !held.Stored: // the claim's own message may be stored, too, and its outcome will no longer find the claim
 		return Change{Place: id.Place, Until: max(until, held.At+a.Renews)}
 	case !IsSamePlace(held.Place, id.Place): // nothing says when that copy was stored, so any time could be too early or too late
 		return Change{}
-	case hasOtherParts(id, held) && (isEarly || !a.HasRival): // a rival keeps what it stores, for as long as it is there
-		return Change{Place: id.Place, Until: until}
 	case !isEarly:
 		return Change{}
-	case held.Place.Offset < 0 || id.Place.Offset < 0: // it may be another copy, with other content
-		return Change{Place: held.Place, Until: until}
 	default:
-		return Change{Place: id.Place, Until: until}
+		return Change{Place: held.Place, Until: until}
 	}
-}
-
-// hasOtherParts reports whether an entry was written under another compare=.
-func hasOtherParts(id *ID, held keys.Held) bool {
-	return compared.CoverageOf(id.Place.Sum, id.Place.Fine).IsOther(compared.CoverageOf(held.Place.Sum, held.Place.Fine))
 }

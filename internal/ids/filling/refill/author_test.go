@@ -22,17 +22,17 @@ func TestWhatARecordDoesToItsEntry(t *testing.T) {
 		isEarly bool
 		want    Change
 	}{
-		"a newer claim lives for its own window":   {held: keys.Held{At: 950}, want: Change{Place: id.Place, Until: 1450}},
-		"an older claim lives for the record's":    {held: keys.Held{At: 100}, want: renewed},
-		"its own entry stays":                      {held: storedAt(1, 7)},
-		"also without an offset":                   {held: storedAt(1, -1)},
-		"unless it may have a shorter window":      {held: storedAt(1, 7), isEarly: true, want: renewed},
-		"or can't be compared":                     {held: ofOtherParts, want: renewed},
-		"but a rival keeps what it stores":         {by: Author{HasRival: true}, held: ofOtherParts},
-		"only the very same record renews digests": {held: storedAt(1, -1), isEarly: true, want: Change{Place: storedAt(1, -1).Place, Until: 1400}},
-		"another copy changes nothing":             {held: storedAt(0, 3), isEarly: true},
-		"nor one behind the stored one":            {held: storedAt(1, 3), isEarly: true},
-		"nor one that has just come":               {held: storedAt(0, 3)},
+		"a newer claim lives for its own window": {held: keys.Held{At: 950}, want: Change{Place: id.Place, Until: 1450}},
+		"an older claim lives for the record's":  {held: keys.Held{At: 100}, want: renewed},
+		"its own entry stays":                    {held: storedAt(1, 7)},
+		"also without an offset":                 {held: storedAt(1, -1)},
+		"unless it may have a shorter window":    {held: same, isEarly: true, want: renewed},
+		"other digests stay":                     {held: ofOtherParts},
+		"also when the entry is renewed":         {held: ofOtherParts, isEarly: true, want: Change{Place: ofOtherParts.Place, Until: 1400}},
+		"and so does an unknown offset":          {held: storedAt(1, -1), isEarly: true, want: Change{Place: storedAt(1, -1).Place, Until: 1400}},
+		"another copy changes nothing":           {held: storedAt(0, 3), isEarly: true},
+		"nor one behind the stored one":          {held: storedAt(1, 3), isEarly: true},
+		"nor one that has just come":             {held: storedAt(0, 3)},
 
 		"an observer leaves another's claim":     {by: stranger, held: keys.Held{At: 100}, want: left},
 		"and an entry of an unknown window":      {by: stranger, held: same, isEarly: true, want: left},

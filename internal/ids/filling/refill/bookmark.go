@@ -28,6 +28,8 @@ type Start struct {
 	End         int64 // of the log
 	IsTruncated bool  // its bookmark lay beyond End. If it does so only now, another reader has moved it
 	Lack        Lack
+	// Undamaged is where the bookmark was when the roster last showed no damage, or 0. A party is on the roster before it writes.
+	Undamaged int64
 }
 
 // Replaces reports whether a bookmark without damage is set to the start.
@@ -36,7 +38,7 @@ func (s Start) Replaces(bookmark int64) bool {
 }
 
 // lateOutcomes is about the most ids whose outcomes an Oncegate has yet to send to the store. It writes these without a look at
-// their entries. So a rival may have replaced those of the last early records, too.
+// their entries. So a shorter window may have replaced those of the last early records, too.
 const lateOutcomes = 32 << 10
 
 // Begin returns what becomes of a bookmark. due is the damage for which it must be read again, and now is in nanoseconds.
@@ -47,7 +49,7 @@ func (s Start) Begin(old Bookmark, due Damage, now int64) Bookmark {
 	case s.Offset < 0, due == NoDamage:
 		return old
 	case due == SinceBegun:
-		b.Offset, b.Lack = min(old.Offset, max(s.Offset, old.FirstEnd-lateOutcomes)), old.Lack
+		b.Offset, b.Lack = min(old.Offset, max(s.Offset, s.Undamaged, old.FirstEnd-lateOutcomes)), old.Lack
 	default:
 		b.Lack = b.Lack.With(old.Lack)
 	}

@@ -37,7 +37,7 @@ type Chunk struct {
 	IDs       []ID
 	Marks     []replay.Change // the store takes these first: an id without its mark could leave a record key deleted
 	Lack      Lack
-	// LacksSchema says that another Schema Registry may give one of its records an id, or its compared parts.
+	// LacksSchema says that another Schema Registry may give one of its records an id.
 	LacksSchema bool
 
 	newest      int64 // the newest timestamp so far that is not in the future

@@ -2,12 +2,15 @@ package refill
 
 import "slices"
 
-// Rules with one identity share the entries of a topic's ids, but an entry has the digests and the lifetime of whoever has
-// written it. So a bookmark holds only while its entries do. The store keeps a roster of who fills the topic, and this file
-// decides from that when the topic is read again.
+// Rules with one identity share the entries of a topic's ids. The store keeps a roster of who fills the topic, and this file
+// decides from that when a rule must read the topic again. There are three reasons, called damage:
 //
-// A rule that arrives reads at once, and gives the entries its own terms. The rule that was there waits until the other has gone.
-// So two rules side by side don't take turns, and the one that remains has the last word.
+//   - A rule with a shorter window has written entries, which end too early.
+//   - An Oncegate with a wrong Schema Registry has moved the bookmarks past ids that it could not read.
+//   - The same rule has done so under observe, where it may not change the entries of others.
+//
+// Other digests do no damage; see package originals. A rule that arrives reads at once. One that was there waits until the
+// damage has ended, or it would read again and again.
 
 // Party is all Oncegates that fill a topic in the same way. Those with the same Digests and Window share their bookmarks.
 type Party struct {
@@ -59,16 +62,11 @@ func (r Roster) Renewal(p Party, pause, now int64) (m Member, isDue bool) {
 }
 
 // Yields reports whether an observer leaves the topic to those who enforce. An id that it adds would be checked under their
-// rule, with its own digests and window. And with their bookmarks, it would pass the entries that they have to change.
+// rule, with its own window. And with their bookmarks, it would pass the entries that they have to change.
 func (r Roster) Yields(p Party, now int64) bool {
 	return p.Observes && slices.ContainsFunc(r.Members, func(m Member) bool {
 		return !m.Observes && m.Until >= now && (!m.hasTermsOf(p) || r.Of(p).Left > 0)
 	})
-}
-
-// HasCompany reports whether another party is present.
-func (r Roster) HasCompany(p Party, now int64) bool {
-	return slices.ContainsFunc(r.Members, func(m Member) bool { return m.Party != p && m.Until >= now })
 }
 
 // Damage says which of the entries before a bookmark may not be as its party would have written them.
@@ -93,32 +91,32 @@ func (r Roster) Damage(p Party, begun, now int64) (d Damage, isDue bool) {
 }
 
 func (m Member) damage(to Party, begun int64) Damage {
-	switch isRival := !m.hasTermsOf(to); {
-	case !isRival && m.Registry != to.Registry && m.Passed > begun:
+	sharesBookmarks, isShorter := m.hasTermsOf(to), m.Window < to.Window
+	switch {
+	case sharesBookmarks && m.Registry != to.Registry && m.Passed > begun:
 		return Anywhere
 	case to.Observes: // it could not mend the rest
 		return NoDamage
-	case !isRival && m.Left > begun, isRival && m.Wrote > begun:
+	case sharesBookmarks && m.Left > begun, isShorter && m.Wrote > begun:
 		return Anywhere
-	case isRival && m.Until > begun:
+	case isShorter && m.Until > begun:
 		return SinceBegun
 	}
 	return NoDamage
 }
 
-// Standing is what the roster means for a party.
-type Standing struct {
-	Yields     bool
-	HasCompany bool
-	IsSpoiled  bool // any of its entries may be wrong
-	MustReread bool
+// RosterStatus is what the roster means for a party.
+type RosterStatus struct {
+	Yields     bool // see Roster.Yields
+	Damage     Damage
+	MustReread bool // it is time to mend the damage
 	WentBackAt int64
 }
 
-// Standing takes the time at which the party's oldest bookmark was begun.
-func (r Roster) Standing(p Party, begun, now int64) Standing {
+// RosterStatus takes the time at which the party's oldest bookmark was begun.
+func (r Roster) RosterStatus(p Party, begun, now int64) RosterStatus {
 	damage, isDue := r.Damage(p, begun, now)
-	return Standing{Yields: r.Yields(p, now), HasCompany: r.HasCompany(p, now), IsSpoiled: damage == Anywhere, MustReread: isDue, WentBackAt: r.WentBackAt}
+	return RosterStatus{Yields: r.Yields(p, now), Damage: damage, MustReread: isDue, WentBackAt: r.WentBackAt}
 }
 
 // Author returns how a party may write entries now. checked is the window of the last rule that has checked the topic's
@@ -132,7 +130,6 @@ func (r Roster) Author(p Party, checked, now int64) Author {
 			continue
 		}
 		a.Renews = max(a.Renews, m.Window)
-		a.HasRival = a.HasRival || !m.hasTermsOf(p)
 		a.OwnsClaims = a.OwnsClaims || m.hasTermsOf(p)
 	}
 	a.OwnsWindows = !hasOtherWindow && (a.OwnsClaims || checked != 0)

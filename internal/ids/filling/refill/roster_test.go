@@ -5,6 +5,7 @@ import "testing"
 var (
 	ours          = Party{Digests: 1, Window: 500}
 	rival         = Party{Digests: 2, Window: 900}
+	shorter       = Party{Digests: 1, Window: 400}
 	ourObserver   = Party{Digests: 1, Window: 500, Observes: true}
 	otherRegistry = Party{Digests: 1, Window: 500, Registry: 1}
 )
@@ -17,11 +18,13 @@ func TestWhenATopicIsReadAgain(t *testing.T) {
 		damage  Damage
 		isDue   bool
 	}{
-		"a rival had gone before":             {other: Member{Party: rival, Wrote: 50, Until: 90}},
-		"it has stored messages since":        {other: Member{Party: rival, Wrote: 50, Until: 150}, damage: SinceBegun, isDue: true},
-		"it has read the topic since":         {other: Member{Party: rival, Wrote: 120, Until: 150}, damage: Anywhere, isDue: true},
-		"it is still there":                   {other: Member{Party: rival, Wrote: 120, Until: 250}, damage: Anywhere},
-		"but we have just come back":          {other: Member{Party: rival, Wrote: 120, Until: 250}, arrived: now, damage: Anywhere, isDue: true},
+		"a longer window does no damage":      {other: Member{Party: rival, Wrote: 120, Until: 150}, arrived: now},
+		"nor do other digests":                {other: Member{Party: Party{Digests: 2, Window: 500}, Wrote: 120, Until: 150}, arrived: now},
+		"a shorter window had gone before":    {other: Member{Party: shorter, Wrote: 50, Until: 90}},
+		"it has stored messages since":        {other: Member{Party: shorter, Wrote: 50, Until: 150}, damage: SinceBegun, isDue: true},
+		"it has read the topic since":         {other: Member{Party: shorter, Wrote: 120, Until: 150}, damage: Anywhere, isDue: true},
+		"it is still there":                   {other: Member{Party: shorter, Wrote: 120, Until: 250}, damage: Anywhere},
+		"but we have just come back":          {other: Member{Party: shorter, Wrote: 120, Until: 250}, arrived: now, damage: Anywhere, isDue: true},
 		"our observer has filled":             {other: Member{Party: ourObserver, Wrote: 120, Until: 150}, arrived: now},
 		"it has left entries":                 {other: Member{Party: ourObserver, Left: 120, Until: 250}, arrived: now, damage: Anywhere, isDue: true},
 		"another registry knew each schema":   {other: Member{Party: otherRegistry, Wrote: 120, Until: 150}},
@@ -58,6 +61,10 @@ func TestWhereATopicIsReadAgain(t *testing.T) {
 		if b := start.Begin(old, damage, 1); b.Offset != want || b.IsFirstReading() {
 			t.Errorf("damage %d: got %+v", damage, b)
 		}
+	}
+	start.Undamaged = 89_000
+	if some, all := start.Begin(old, SinceBegun, 1), start.Begin(old, Anywhere, 1); some.Offset != 89_000 || all.Offset != 10 {
+		t.Errorf("after a short visit: got %+v and %+v", some, all)
 	}
 	if b := start.Begin(Bookmark{Offset: 30, FirstEnd: 70_000}, SinceBegun, 1); b.Offset != 30 || !b.IsFirstReading() {
 		t.Errorf("during the first reading: got %+v", b)

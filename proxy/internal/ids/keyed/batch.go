@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/originals"
 	"github.com/oncegate/oncegate/internal/ids/replay"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 )
@@ -68,6 +69,7 @@ type Lookup struct {
 	// UnusedSlots are the slots for which the batch has claimed ids in the shared store, and written nothing yet.
 	UnusedSlots []keys.Slot
 
+	originals     map[storedCopy]originals.Original // see NoteOriginals
 	withoutDigest undigested
 	unresolved    []*keys.Claim // those whose slots have not shown all that they hold; see unresolved.go
 	filledIn      uint64        // see MustWait

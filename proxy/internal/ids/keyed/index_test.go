@@ -133,7 +133,7 @@ func TestIndexContract(t *testing.T) {
 				t.Errorf("the copies are %+v", c.IDs)
 			}
 			r.expect("a truncated log", r.begin(refill.Start{Offset: 1, End: 5, IsTruncated: true}), nil, 1)
-			if s, err := r.Attend(t.Context(), time.Second); err != nil || s != (refill.Standing{}) {
+			if s, err := r.SyncRoster(t.Context(), time.Second); err != nil || s != (refill.RosterStatus{}) {
 				t.Errorf("alone, its standing is %+v: %v", s, err)
 			}
 			if isShared {

@@ -105,15 +105,17 @@ func (k *Keys) heldInMemory(key keys.Key) *keys.Held {
 
 // Nobody else reads for this memory.
 
-func (x *memoryIndex) Attend(context.Context, time.Duration) (refill.Standing, error) {
-	return refill.Standing{}, nil
+func (x *memoryIndex) SyncRoster(context.Context, time.Duration) (refill.RosterStatus, error) {
+	return refill.RosterStatus{}, nil
 }
 
 func (x *memoryIndex) NoteWentBack(context.Context, int64) error { return nil }
 
-func (x *memoryIndex) Lead(context.Context, int64, bool) (int64, error)      { return 0, nil }
-func (x *memoryIndex) TakeLook(context.Context, time.Duration) (bool, error) { return true, nil }
-func (x *memoryIndex) Rest(context.Context, time.Duration)                   {}
+func (x *memoryIndex) AcquireReaderLease(context.Context, int64, bool) (int64, error) { return 0, nil }
+func (x *memoryIndex) ReserveIdleCheck(context.Context, time.Duration) (bool, error) {
+	return true, nil
+}
+func (x *memoryIndex) ReleaseReaderLease(context.Context, time.Duration) {}
 
 // noteRead records which rules have the ids of their whole windows, and lets the clients of the finished topics go on.
 func (k *Keys) noteRead(rules filling.Rules, all []filling.State) {

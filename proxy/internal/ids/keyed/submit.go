@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/originals"
 )
 
 // This file asks the core for a verdict on a batch whose ids are looked up.
@@ -24,6 +25,20 @@ func (k *Keys) Submit(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) 
 	k.store.registerTopic(kb.TopicID, kb)
 	k.repeatRaced(kb)
 	return k.submit(kb, kb.Table.LookUp(kb.Records), mayBeForgotten)
+}
+
+// SubmitIfCompared sets the batch's verdict as Submit gives it, unless it returns MissingOriginals. It is one step, since a
+// batch under an earlier rule may store an id at any time.
+func (k *Keys) SubmitIfCompared(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) (missing []originals.Original) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.store.registerTopic(kb.TopicID, kb)
+	if missing := kb.redigest(); missing != nil {
+		return missing
+	}
+	k.repeatRaced(kb)
+	kb.Verdict = k.submit(kb, kb.Table.LookUp(kb.Records), mayBeForgotten)
+	return nil
 }
 
 // SubmitIfNoneStored sets the batch's verdict as Submit gives it, unless HasKnownIDs is true. It reports whether it

@@ -25,14 +25,16 @@ import (
 //
 // The letters of a verdict are written before its records are written or acknowledged. So neither a broker nor a
 // receipt can answer the retry of a batch whose letters are missing. The letters of one partition keep their order.
+// awaitsSlot has the one exception.
 
 // deadLetterOf returns the dead-letter topic of a batch's rule, or "" if it has none.
 func deadLetterOf(kb *keyed.Batch) string { return keyed.DeadLetterOf(kb.Rule) }
 
 // letterState remembers which records of one batch need no more letters, from turn to turn.
 type letterState struct {
-	safe     []bool // for each record: it is surely stored, or its letter is written; nil if none is
-	ownsSlot bool   // the batch has claimed the slot of its last verdict itself
+	safe     []bool       // for each record: it is surely stored, or its letter is written; nil if none is
+	isMarked map[int]bool // the records whose letters say that they are conflicts
+	ownsSlot bool         // the batch has claimed the slot of its last verdict itself
 }
 
 // needsLetters reports whether the verdict skips a record, or writes into another batch's slot. The letters are written
@@ -53,9 +55,12 @@ func (j *job) writeLetters() error {
 	if kb.Verdict.Claim != nil && !l.ownsSlot {
 		j.store.AddRival(kb)
 	}
+	if l.awaitsSlot(kb) {
+		return nil
+	}
 	due := l.due(kb)
 	for _, r := range due {
-		l.setSafe(kb, r.Index)
+		l.noteLetter(kb, r)
 	}
 	err := j.deliver(due)
 	unfit, isUnfit := errors.AsType[unfitLetter](err)
@@ -74,12 +79,39 @@ func (j *job) noteSurelyStored() {
 		return
 	}
 	stored := j.cfg.Keys.StoredRecords(kb)
-	hasRival := j.store.Rivals(j.client.Ctx, kb)
+	hasRival := j.rivals()
 	for _, i := range kb.Verdict.Write {
 		if !ending.NeedsLetter(turn.Record{IsStored: stored != nil && stored[i], HasRival: hasRival(kb.Records[i].Key)}) {
 			j.deadLetters.setSafe(kb, i)
 		}
 	}
+}
+
+// awaitsSlot reports whether a rival's letters wait for its next turn. Only the slot shows which of its records are conflicts,
+// since a shared store has no digest of a pending id. No broker or receipt can answer the retry of such a turn: it is not the
+// last, and does not have the client's producer id.
+func (l *letterState) awaitsSlot(kb *keyed.Batch) bool {
+	v := &kb.Verdict
+	return kb.Rule.Compare != "" && v.Claim != nil && !l.ownsSlot && !v.Sure && !v.Claim.Borrowed()
+}
+
+func (l *letterState) noteLetter(kb *keyed.Batch, r keys.Repeat) {
+	l.setSafe(kb, r.Index)
+	if !r.Conflicts {
+		return
+	}
+	if l.isMarked == nil {
+		l.isMarked = make(map[int]bool)
+	}
+	l.isMarked[r.Index] = true
+}
+
+// hasEnough reports whether a record needs no further letter. One that turns out to be a conflict gets a second.
+func (l *letterState) hasEnough(r keys.Repeat) bool {
+	if r.Conflicts {
+		return l.isMarked[r.Index]
+	}
+	return l.safe != nil && l.safe[r.Index]
 }
 
 func (l *letterState) setSafe(kb *keyed.Batch, i int) {
@@ -106,7 +138,7 @@ func (l *letterState) due(kb *keyed.Batch) (due []keys.Repeat) {
 		}
 		slices.SortFunc(due, func(a, b keys.Repeat) int { return a.Index - b.Index })
 	}
-	return slices.DeleteFunc(due, func(r keys.Repeat) bool { return l.safe != nil && l.safe[r.Index] || kb.LacksID(r.Index) })
+	return slices.DeleteFunc(due, func(r keys.Repeat) bool { return l.hasEnough(r) || kb.LacksID(r.Index) })
 }
 
 // lettersOf returns the letters for the records of a batch that are listed in due.

@@ -13,6 +13,14 @@ import (
 // dead-letter=, the owner looks for rivals after its acknowledgement. It writes dead letters for the records that
 // rivals may have replaced.
 
+// rivals is keyed.KeyStore.Rivals. It asks once for each write.
+func (j *job) rivals() func(keys.Key) bool {
+	if j.hasRival == nil {
+		j.hasRival = j.store.Rivals(j.client.Ctx, j.kb)
+	}
+	return j.hasRival
+}
+
 // mayHoldStranger reports whether the slot of the last write has a client's producer id, and may have been full before.
 // A rival in an earlier process may then have filled it, and nobody knows of that one.
 //
@@ -47,7 +55,7 @@ func (j *job) mayHaveRivalsOrder() bool {
 	if clock == topics.LogAppendTime {
 		return false
 	}
-	return j.store.Rivals(j.client.Ctx, kb)(kb.Records[v.Write[0]].Key)
+	return j.rivals()(kb.Records[v.Write[0]].Key)
 }
 
 // writeRivalLetters writes dead letters for the records of the last turn that rivals may have replaced. After an error,
@@ -57,7 +65,7 @@ func (j *job) writeRivalLetters() error {
 	if !j.deadLetters.ownsSlot || len(kb.Verdict.Claim.Records()) == 0 {
 		return nil
 	}
-	hasRival, ending := j.store.Rivals(j.client.Ctx, kb), j.ending()
+	hasRival, ending := j.rivals(), j.ending()
 	var due []keys.Repeat
 	for _, i := range kb.Verdict.Write {
 		if ending.NeedsLetter(turn.Record{IsStored: true, HasRival: hasRival(kb.Records[i].Key)}) && !kb.LacksID(i) {

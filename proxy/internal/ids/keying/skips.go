@@ -57,9 +57,9 @@ func (rep *reporter) checkSkipped(kb *keyed.Batch, written []bool) {
 	}
 }
 
-// isUncompared reports whether a record must be refused if it conflicts, while its id was stored under another compare=.
+// isUncompared reports whether a record's rule has compare= or conflict=reject, and its original has no digest of the same parts.
 func isUncompared(r *keys.Record, original keys.Place) bool {
-	return r.IsExact() && compared.CoverageOf(r.Sum, r.Fine).IsOther(compared.CoverageOf(original.Sum, original.Fine))
+	return r.Fine != keys.Fine{} && compared.CoverageOf(r.Sum, r.Fine) != compared.CoverageOf(original.Sum, original.Fine)
 }
 
 // checkObserved is checkSkipped for a rule that only observes. raw and decoded are the same batch.

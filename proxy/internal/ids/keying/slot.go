@@ -78,7 +78,7 @@ func (j *job) learn(res *resolve.Result) error {
 	k, kb, v := j.cfg.Keys, j.kb, &j.kb.Verdict
 	switch {
 	case res.Outcome == resolver.Stored:
-		j.noteStored(res.Offset)
+		return j.noteAcknowledged(res.Offset)
 	case res.Outcome != resolver.Unknown, res.Why == resolver.Failure: // the log was read, or a request has failed
 		return j.noteSlot(res)
 	case res.Untouched: // the slot can't be reached or read, and nothing was written
@@ -188,6 +188,7 @@ func (j *job) write(to *writer.Job, batch []byte) (produceerr.Response, error) {
 		j.enterSlot()
 	}
 	j.last = to.Write(batch, stampOf(slot))
+	j.hasRival = nil
 	a := &j.last.Response
 	r := produceerr.Response{Code: a.ErrorCode, Offset: a.BaseOffset, Resent: j.last.Resent, Slot: produceerr.Mixed}
 	m := produceerr.Of(r)

@@ -103,7 +103,9 @@ func (rep *reporter) noteCountedAt(topic string, part *wire.ProducePartition, of
 // see them as repeats. foundFull says that the slot was full before.
 func (rep *reporter) countTurn(kb *keyed.Batch, foundFull bool) {
 	stored := rep.cfg.Keys.StoredRecords(kb)
-	inSlot := slices.DeleteFunc(slices.Clone(kb.Verdict.Write), func(i int) bool { return stored == nil || !stored[i] })
+	inSlot := slices.DeleteFunc(slices.Clone(kb.Verdict.Write), func(i int) bool {
+		return stored == nil || !stored[i] || rep.cfg.Keys.RepeatOf(kb, i).Conflicts
+	})
 	if kb.Counted == nil {
 		kb.Counted = make([]bool, len(kb.Records))
 	}

@@ -33,6 +33,9 @@ func (s *Step) prepare(jobs []*job) {
 	}
 	var broker *ask.Broker
 	for _, j := range jobs {
+		if j.missingForReplays() != nil { // the others must not wait for that reading
+			continue
+		}
 		j.propose()
 		if !j.mustVerify() {
 			continue
@@ -105,6 +108,9 @@ func (j *job) decide() error {
 		if err := j.prepareReplays(j); err != nil {
 			return err
 		}
+		if err := j.supplyOriginals(j.missingForReplays); err != nil {
+			return err
+		}
 	}
 	if !j.isProposed {
 		j.propose()
@@ -119,7 +125,9 @@ func (j *job) decide() error {
 	}
 	// Some ids are stored. That counts only now that the topic is known to be the same.
 	if !j.hasVerdict {
-		kb.Verdict = j.cfg.Keys.Submit(kb, j.mayBeForgotten)
+		if err := j.submitCompared(); err != nil {
+			return err
+		}
 		j.openTurn()
 	}
 	return nil
@@ -241,7 +249,7 @@ func (j *job) noteOwnRecords() {
 		j.ownRecords = make([]bool, len(kb.Records))
 	}
 	for _, i := range kb.Verdict.Write {
-		j.ownRecords[i] = true
+		j.ownRecords[i] = !j.cfg.Keys.RepeatOf(kb, i).Conflicts // then a rival was first
 	}
 }
 

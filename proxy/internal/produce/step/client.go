@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/ids/originals"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
@@ -40,6 +41,7 @@ type Common struct {
 	Clients  Clients
 	Draining atomic.Bool // the proxy is being shut down
 
+	Originals   originals.Finder
 	DeadLetters *deadletter.Writer
 
 	// Patience keeps a busy machine from making a batch overdue, in nanoseconds. Only tests set it.

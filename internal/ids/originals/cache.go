@@ -1,0 +1,65 @@
+package originals
+
+import (
+	"sync"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/recent"
+)
+
+// cache has the digests of the records that were read last. A replay in a random order needs each stored batch many times.
+// Neighbouring offsets share a page, so a record takes about 15 bytes.
+type cache struct {
+	mu    sync.Mutex
+	pages recent.Map[pageName, *page]
+}
+
+const (
+	pageLen   = 32
+	pageBytes = 480 // with its name in the map
+)
+
+type pageName struct {
+	scope     uint64 // stands for the topic and the rule
+	partition int32
+	number    int64
+}
+
+type page [pageLen]cell
+
+type cell struct {
+	check uint32 // 0 if the cell is empty
+	sum   uint16
+	fine  keys.Fine
+}
+
+// checkOf tells ids apart. An entry's offset may hold another id, as in a log that has gone back.
+func checkOf(mark uint64) uint32 { return uint32(mark) | 1 }
+
+func (c *cache) put(scope uint64, all []Original) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, o := range all {
+		name := pageName{scope, o.Partition, o.Offset / pageLen}
+		p, isKnown := c.pages.Get(name)
+		if !isKnown {
+			p = new(page)
+			c.pages.Put(name, p)
+		}
+		p[uint64(o.Offset)%pageLen] = cell{checkOf(o.Mark), o.Sum, o.Fine}
+	}
+}
+
+// fill gives an original its digests, and reports whether it has them now.
+func (c *cache) fill(scope uint64, o *Original) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p, isKnown := c.pages.Get(pageName{scope, o.Partition, o.Offset / pageLen})
+	if !isKnown {
+		return o.IsFound
+	}
+	if known := p[o.Offset%pageLen]; known.check == checkOf(o.Mark) {
+		o.Sum, o.Fine, o.IsFound = known.sum, known.fine, true
+	}
+	return o.IsFound
+}

@@ -1,0 +1,109 @@
+package originals
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/originals/plan"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/sorting"
+)
+
+// Original is a stored record that is looked for.
+type Original struct {
+	Mark uint64 // of its id; see keys.Record
+	// Place says where it should be. Once it is found, Place has its digests, and its true offset in that batch.
+	keys.Place
+	IsFound bool
+}
+
+// Finder makes the digests of originals under the caller's rule. It is safe for concurrent use.
+type Finder struct {
+	Client  *kafkalog.LeaderClient
+	Cluster kafkalog.Cluster
+	Bytes   int64 // for the cache
+
+	mu      sync.Mutex
+	current *shared // nil while nobody needs originals, which is nearly always
+	usedAt  time.Time
+}
+
+// shared is what the searches have in common.
+type shared struct {
+	cache      cache
+	partitions sync.Map // a *partition for each partitionName
+	atLeaders  sync.Map // places for each address
+}
+
+type partitionName struct {
+	topic string
+	index int32
+}
+
+// partition has one Fetch at a time, so that no batch is read for two writes at once.
+type partition struct {
+	turn     places // it guards the patience
+	patience plan.Patience
+}
+
+// places limits how many do something at once.
+type places chan struct{}
+
+func (p places) enter(ctx context.Context) error {
+	select {
+	case p <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (p places) leave() { <-p }
+
+// Find looks for some originals in the topic of id. One that is gone, has no offset, or can't be read in time is not found.
+func (f *Finder) Find(ctx context.Context, id *records.Identity, all []Original) {
+	common := f.use()
+	scope := xxhash.Sum64String(fmt.Sprintf("%q %t %s", id.Scope, id.Exact, id.Compare))
+	byPartition := make(map[int32][]*Original)
+	for i := range all {
+		if o := &all[i]; o.Offset >= 0 && !common.cache.fill(scope, o) {
+			byPartition[o.Partition] = append(byPartition[o.Partition], o)
+		}
+	}
+	var running sync.WaitGroup
+	for _, index := range slices.Sorted(maps.Keys(byPartition)) {
+		s := &search{shared: common, finder: f, id: id, scope: scope, index: index, left: byPartition[index]}
+		sorting.Sort(s.left, func(a, b *Original) int { return cmp.Compare(a.Offset, b.Offset) })
+		running.Go(func() { s.run(ctx) })
+	}
+	running.Wait()
+}
+
+func (f *Finder) use() *shared {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.current == nil {
+		f.current = new(shared)
+		f.current.cache.pages.Min = int(f.Bytes / pageBytes / 2)
+	}
+	f.usedAt = time.Now()
+	return f.current
+}
+
+// Sweep frees the finder's memory if it has not been used for a while.
+func (f *Finder) Sweep(now time.Time) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if now.Sub(f.usedAt) > 5*time.Minute {
+		f.current = nil
+	}
+}

@@ -1,0 +1,202 @@
+package originals
+
+import (
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/IBM/sarama"
+
+	"github.com/oncegate/oncegate/internal/ids/originals/plan"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/leaders"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+)
+
+const (
+	// placesAtLeader limits the connections to a broker, and the memory for their responses.
+	placesAtLeader = 4
+	// maxGap is the plan.Sizer.MaxGap. A further Fetch costs about as much.
+	maxGap     = 2 << 10
+	retryPause = 200 * time.Millisecond
+)
+
+// search reads one write's originals in one partition.
+type search struct {
+	*shared
+	finder *Finder
+	id     *records.Identity
+	scope  uint64
+	index  int32
+	left   []*Original // by their offsets
+	sizer  plan.Sizer
+
+	leader    string // its address; "" if it has to be found
+	hasFailed bool   // a try has
+}
+
+// run lets other writes have their turn after each Fetch.
+func (s *search) run(ctx context.Context) {
+	s.sizer.MaxGap = maxGap
+	known, _ := s.partitions.LoadOrStore(partitionName{s.id.Topic, s.index}, &partition{turn: make(places, 1)})
+	p := known.(*partition)
+	for len(s.left) > 0 && ctx.Err() == nil && p.turn.enter(ctx) == nil {
+		// Another write may have read some of them meanwhile.
+		s.dropWhile(func(o *Original) bool { return s.cache.fill(s.scope, o) })
+		if len(s.left) > 0 {
+			s.try(ctx, &p.patience)
+		}
+		p.turn.leave()
+	}
+}
+
+// dropWhile ends the search for the first originals, and returns them.
+func (s *search) dropWhile(isSettled func(*Original) bool) (dropped []*Original) {
+	n := 0
+	for n < len(s.left) && isSettled(s.left[n]) {
+		n++
+	}
+	dropped, s.left = s.left[:n], s.left[n:]
+	return dropped
+}
+
+// try reads once, or gives up.
+func (s *search) try(ctx context.Context, patience *plan.Patience) {
+	began, before := time.Now(), len(s.left)
+	limit := patience.Begin(began.UnixMilli())
+	if limit == 0 {
+		s.left = nil
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(limit)*time.Millisecond)
+	defer cancel()
+	switch err := s.fetch(ctx); {
+	case errors.Is(err, sarama.ErrTopicAuthorizationFailed): // waiting is no use, and the broker logs each refusal
+		patience.End(limit, 0, time.Now().UnixMilli())
+		return
+	case err != nil:
+		s.leader, s.hasFailed = "", true
+		select {
+		case <-time.After(retryPause):
+		case <-ctx.Done():
+		}
+	}
+	patience.End(time.Since(began).Milliseconds(), before-len(s.left), time.Now().UnixMilli())
+}
+
+// fetch settles at least the first original, unless it fails.
+func (s *search) fetch(ctx context.Context) error {
+	brokers := s.finder.Cluster.Leaders()
+	if err := s.findLeader(ctx, brokers); err != nil {
+		return err
+	}
+	// Each leader has its own places, so one that hangs delays no other.
+	known, _ := s.atLeaders.LoadOrStore(s.leader, make(places, placesAtLeader))
+	atLeader := known.(places)
+	if err := atLeader.enter(ctx); err != nil {
+		return err
+	}
+	defer atLeader.leave()
+	return kafkalog.RunAt(ctx, s.finder.Client, brokers, s.id.Topic, s.leader, func(log *kafkalog.Reader) error {
+		log.Index = s.index
+		return s.read(ctx, log)
+	})
+}
+
+// findLeader asks the brokers only if the leader is not known, or has failed.
+func (s *search) findLeader(ctx context.Context, brokers kafkalog.Brokers) error {
+	if s.leader != "" {
+		return nil
+	}
+	if _, addr, isKnown := brokers.KnownLeader(s.id.Topic, s.index); isKnown && !s.hasFailed {
+		s.leader = addr
+		return nil
+	}
+	topic, err := brokers.LookUp(ctx, leaders.Question{Topic: s.id.Topic, NeedsWitness: s.hasFailed})
+	s.leader = topic.AddrOf(s.index)
+	if err == nil && s.leader == "" {
+		return sarama.ErrLeaderNotAvailable
+	}
+	return err
+}
+
+// read is fetch at the leader.
+func (s *search) read(ctx context.Context, log *kafkalog.Reader) error {
+	var failure error
+	next, err := Fetch(ctx, log, &s.sizer, s.left[0].Offset, s.sizer.Size(s.offsets), func(h *wire.BatchHeader, batch []byte) {
+		if failure == nil {
+			failure = s.takeBatch(ctx, h, batch)
+		}
+	})
+	switch {
+	case failure != nil:
+		return failure
+	case errors.Is(err, sarama.ErrOffsetOutOfRange) && s.hasFailed:
+		// The log has gone back. A former leader says the same, so that counts only once a witness was asked.
+		next = math.MaxInt64
+	case err != nil:
+		return err
+	}
+	s.dropWhile(func(o *Original) bool { return o.Offset < next })
+	return nil
+}
+
+// offsets yields those of the originals that still need a Fetch.
+func (s *search) offsets(yield func(int64) bool) {
+	for _, o := range s.left {
+		if s.cache.fill(s.scope, o) || !yield(o.Offset) {
+			return
+		}
+	}
+}
+
+// takeBatch settles the originals up to the end of a stored batch. Its error is that of the Schema Registry.
+func (s *search) takeBatch(ctx context.Context, h *wire.BatchHeader, batch []byte) error {
+	stored, err := s.digest(ctx, h, batch)
+	if err != nil {
+		return err
+	}
+	s.cache.put(s.scope, stored)
+	var byMark map[uint64]Original
+	for _, o := range s.dropWhile(func(o *Original) bool { return o.Offset <= h.BaseOffset+int64(h.LastOffsetDelta) }) {
+		if s.cache.fill(s.scope, o) || o.Offset < h.BaseOffset {
+			continue
+		}
+		// Of two Oncegates that fill a slot with the same ids, each may have another order.
+		if byMark == nil {
+			byMark = firstCopies(stored)
+		}
+		if found, isThere := byMark[o.Mark]; isThere {
+			*o = found
+		}
+	}
+	return nil
+}
+
+func firstCopies(all []Original) map[uint64]Original {
+	first := make(map[uint64]Original, len(all))
+	for i := len(all) - 1; i >= 0; i-- {
+		first[all[i].Mark] = all[i]
+	}
+	return first
+}
+
+// digest returns the records of a stored batch. No entry points into a transaction, or into a batch that can't be read.
+func (s *search) digest(ctx context.Context, h *wire.BatchHeader, batch []byte) ([]Original, error) {
+	if h.Control() || h.Transactional() {
+		return nil, nil
+	}
+	decoded, _, err := records.OpenStored(batch)
+	if err != nil {
+		return nil, nil
+	}
+	defer decoded.Release()
+	got, err := decoded.ReadKeys(ctx, s.id)
+	all := make([]Original, len(got.Records))
+	for i, r := range got.Records {
+		all[i] = Original{Mark: r.Mark, Place: r.At(s.index, decoded.Offset(i)), IsFound: true}
+	}
+	return all, err
+}

@@ -1,0 +1,194 @@
+package keys_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/tier"
+)
+
+const amountAndTime = "json:amount+json:at"
+
+// setRule gives a rig a rule with the id of pay.
+func setRule(r *Rig, rule keyed.Rule) {
+	rule.Topics, rule.By, rule.Parts = Topic, records.ByParts, "json:id"
+	r.SetKeyRules([]keyed.Rule{rule})
+}
+
+func warnsOfUncompared(r *Rig) bool {
+	return slices.ContainsFunc(r.Notices(), func(n proxy.Notice) bool { return n.What == notice.RepeatUncompared.Text })
+}
+
+// fetchRig counts the Fetch requests, and the bytes of their responses.
+type fetchRig struct {
+	*Rig
+	fetches, bytes atomic.Int64
+}
+
+func newFetchRig(t *testing.T, change ...func(*proxy.Config)) *fetchRig {
+	broker, r := NewBroker(t), new(fetchRig)
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+		answer := x.Forward()
+		if x.Key == kmsg.Fetch {
+			r.fetches.Add(1)
+			r.bytes.Add(int64(len(answer)))
+		}
+		x.Answer(answer)
+	}))
+	r.Rig = NewRigThrough(t, broker, addr, change...)
+	return r
+}
+
+func TestOriginalsOfAnotherRuleAreCompared(t *testing.T) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
+		for _, c := range []struct {
+			before  string
+			after   keyed.Rule
+			code    int16
+			fetches int64
+		}{
+			{"json:amount", byAmount, wire.InvalidRecord, 0},
+			{amountAndTime, byAmount, wire.InvalidRecord, 1},
+			{"", byAmount, wire.InvalidRecord, 1},
+			{"json:amount", keyed.Rule{RejectConflicts: true}, wire.InvalidRecord, 1},
+			{"json:amount", keyed.Rule{Compare: amountAndTime}, 0, 1},
+			{"json:amount", keyed.Rule{}, 0, 1},
+			{"", keyed.Rule{}, 0, 0},
+		} {
+			name := fmt.Sprintf("from %q to %q: ", c.before, c.after.Compare)
+			r := newFetchRig(t, store, Ruled(keyed.Rule{Parts: "json:id", Compare: c.before}))
+			pay(r.Rig, t, "a11 b11")
+			setRule(r.Rig, c.after)
+			Expect(t, name+"a repeat and a new one", pay(r.Rig, t, "a11 c11"), 0)
+			Expect(t, name+"a conflict", pay(r.Rig, t, "b21"), c.code)
+			Expect(t, name+"conflicts", tallyOf(r.Rig).Conflicts, 1)
+			Expect(t, name+"fetches", r.fetches.Load(), c.fetches)
+			Expect(t, name+"a warning", warnsOfUncompared(r.Rig), false)
+			Expect(t, name+"log end", r.Direct(t).End(0), 3)
+		}
+	})
+}
+
+// failFetches answers so many Fetch requests with an error, or not at all if code is 0. It counts all.
+func failFetches(broker *kfake.Cluster, code int16, count int32) *atomic.Int32 {
+	seen := new(atomic.Int32)
+	broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		fails := seen.Add(1) <= count
+		if code == 0 {
+			return nil, nil, fails
+		}
+		resp := req.ResponseKind().(*kmsg.FetchResponse)
+		resp.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: code}}}}
+		return resp, nil, fails
+	})
+	return seen
+}
+
+func TestOriginalsThatCantBeReadFailNoWrite(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		code      int16
+		count     int32
+		conflicts uint64
+	}{
+		"no fault":          {0, 0, 1},
+		"an election":       {wire.NotLeaderOrFollower, 3, 1},
+		"an unknown error":  {-1, 1, 1},
+		"no leader":         {wire.NotLeaderOrFollower, 1000, 0},
+		"no READ":           {wire.TopicAuthorizationFailed, 1000, 0},
+		"a log that is cut": {wire.OffsetOutOfRange, 1000, 0},
+		"a hanging leader":  {0, 1000, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			InBubble(t, func(t *testing.T, b *Bubble) {
+				r := b.NewRig(Ruled(keyed.Rule{Parts: "json:id", Compare: amountAndTime}))
+				pay(r, t, "a11")
+				setRule(r, keyed.Rule{Compare: "json:amount"})
+				fetches, began := failFetches(r.Broker, c.code, c.count), time.Now()
+				Expect(t, "code", payOnce(r.Dial(t), "a21 b11"), 0)
+				for range 10 {
+					Expect(t, "a later repeat", payOnce(r.Dial(t), "a11"), 0)
+				}
+				if took := time.Since(began); took > 6*time.Second || fetches.Load() > 30 { // by the bubble's clock
+					t.Errorf("the writes have taken %v, and %d fetches", took, fetches.Load())
+				}
+				Expect(t, "conflicts", tallyOf(r).Conflicts, c.conflicts)
+				Expect(t, "a warning", warnsOfUncompared(r), c.conflicts == 0)
+				Expect(t, "log end", r.Direct(t).End(0), 2)
+			})
+		})
+	}
+}
+
+// markedAmounts returns the amounts of the letters that are marked as conflicts.
+func (r lettersRig) markedAmounts() (all string) {
+	for _, e := range r.entries(deadTopic) {
+		if headers := e.Record().Headers; string(headers[len(headers)-1].Value) == "true" {
+			all += string(e.Value[len(`{"id":"a","amount":`)])
+		}
+	}
+	return all
+}
+
+func TestOriginalsThatAreDeletedMarkNoLetter(t *testing.T) {
+	withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
+		setRule(r.Rig, keyed.Rule{Compare: amountAndTime})
+		pay(r.Rig, t, "a11")
+		pay(r.Rig, t, "b11")
+		r.Broker.DeleteRecords(Topic, 0, 1)
+		setRule(r.Rig, keyed.Rule{Compare: "json:amount", DeadLetter: deadTopic})
+		Expect(t, "code", payOnce(r.Dial(t), "a21 b31"), 0)
+		Expect(t, "letters", len(r.entries(deadTopic)), 2)
+		Expect(t, "marked", r.markedAmounts(), "3")
+		Expect(t, "a warning", warnsOfUncompared(r.Rig), true)
+	})
+}
+
+func paymentsOf(ids []int, amountOf func(id int) int) []byte {
+	var all []kmsg.Record
+	for _, id := range ids {
+		all = append(all, kmsg.Record{Value: fmt.Appendf(nil, `{"id":"%d","amount":%d,"at":1,"text":"%60d"}`, id, amountOf(id), id)})
+	}
+	header := batches.Plain()
+	header.FirstTimestamp, header.MaxTimestamp = Recent, Recent
+	return batches.Of(header, all...)
+}
+
+func TestOriginalsOfAShuffledReplayAreReadOnce_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	for _, c := range []struct{ count, inBatch int }{{100_000, 100}, {100_000, 5000}, {10_000, 1}} {
+		r := newFetchRig(t, Ruled(keyed.Rule{Parts: "json:id", Compare: amountAndTime}), func(c *proxy.Config) { c.Keys.Bytes = 16 << 20 })
+		client, ids := r.Dial(t), rand.New(rand.NewPCG(1, 1)).Perm(c.count)
+		var logBytes int64
+		for some := range slices.Chunk(slices.Sorted(slices.Values(ids)), c.inBatch) {
+			batch := paymentsOf(some, func(int) int { return 1 })
+			logBytes += int64(len(batch))
+			client.Ask(requestFor(batch))
+		}
+		setRule(r.Rig, keyed.Rule{Compare: "json:amount"})
+		for some := range slices.Chunk(ids, 500) {
+			client.Ask(requestFor(paymentsOf(some, func(id int) int { return min(1, id%1000) })))
+		}
+		t.Logf("%+v: %d fetches of %d bytes, for a log of %d", c, r.fetches.Load(), r.bytes.Load(), logBytes)
+		Expect(t, "conflicts", int(tallyOf(r.Rig).Conflicts), c.count/1000)
+		Expect(t, "a warning", warnsOfUncompared(r.Rig), false)
+		Expect(t, "few bytes", r.bytes.Load() < 2*logBytes, true)
+		Expect(t, "few fetches", r.fetches.Load() < int64(c.count/2), true)
+	}
+}
