@@ -72,3 +72,27 @@ func TestRolloutOfRejections(t *testing.T) {
 		t.Errorf("%d records", end)
 	}
 }
+
+// The release rewrites the entries with its own digests when it starts. This tree refuses conflicts all the same.
+func TestRolloutOfAnotherCompare(t *testing.T) {
+	t.Parallel()
+	const rule = "IDEMPOTENCY_KEYS=by-header header:id enforce conflict=reject compare=content"
+	for _, revision := range sinceBookmarks {
+		s, env := (&story{env: []string{"IDEMPOTENCY_REBUILD=on"}, redis: true}).prepare(t)
+		env = slices.Clip(append(env, "STATE_DIR="))
+		send(t, s.kafka.addr, withKeys[0].message)
+		s.Gate = s.kafka.gate(t, current(t), append(env, rule+"+record-key")...)
+		send(t, s.Bootstrap(), withKeys[0].message)
+		release := s.kafka.gate(t, released(t, revision), append(env, rule)...)
+		send(t, release.Bootstrap(), withKeys[1].message)
+		for _, r := range withKeys[:2] {
+			if !s.recognises(t, r) {
+				t.Errorf("beside %s, not recognised: %+v", revision, r)
+			}
+			r.value = "other"
+			if code, _ := try(t, s.Bootstrap(), r.message); code != kerr.InvalidRecord.Code {
+				t.Errorf("beside %s, a conflict gets the answer %d", revision, code)
+			}
+		}
+	}
+}
