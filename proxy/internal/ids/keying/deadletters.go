@@ -55,7 +55,7 @@ func (j *job) writeLetters() error {
 	if kb.Verdict.Claim != nil && !l.ownsSlot {
 		j.store.AddRival(kb)
 	}
-	if l.awaitsSlot(kb) {
+	if l.awaitsSlot(kb) && !j.usesAcks0() { // after an error, such a client gets no next turn
 		return nil
 	}
 	due := l.due(kb)
