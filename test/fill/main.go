@@ -36,7 +36,7 @@ type plan struct {
 
 func main() {
 	var p plan
-	flag.StringVar((*string)(&p.engine), "store", "redis", "redis, valkey or kvrocks")
+	flag.StringVar((*string)(&p.engine), "store", "redis", "redis, redis8, valkey or kvrocks")
 	flag.Int64Var(&p.keys, "keys", 1_000_000, "how many keys to store")
 	flag.Int64Var(&p.first, "first", 250_000, "keys at the first line; each further line has twice as many")
 	flag.IntVar(&p.batch, "batch", 500, "keys in a batch")

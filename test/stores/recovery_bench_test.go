@@ -173,8 +173,8 @@ func (f *fleet) drain(b *testing.B) float64 {
 		time.Sleep(200 * time.Millisecond)
 		now = f.payers.sendAt(b, *steadyRate)
 	}
-	b.Logf("a backlog of %d is %d after %.0f s; the first acknowledgement came after %.1f s",
-		before.backlog(), now.backlog(), time.Since(returned).Seconds(), began.Sub(returned).Seconds())
+	b.Logf("after %.0f s, %d payments are acknowledged, and the backlog is %d; the first acknowledgement came after %.1f s",
+		time.Since(returned).Seconds(), now.acknowledged-before.acknowledged, now.backlog(), began.Sub(returned).Seconds())
 	return float64(now.acknowledged-before.acknowledged) / time.Since(began).Seconds()
 }
 

@@ -20,9 +20,12 @@ public final class Payers {
 
   public static void main(String[] args) throws Exception {
     for (int n = 1; n < args.length; n++) {
-      // By default, a payment would expire after two minutes. Five are librdkafka's default.
-      Map<String, Object> settings =
-          Map.of("bootstrap.servers", args[n], "enable.idempotence", n % 2 == 0, "delivery.timeout.ms", 300_000);
+      // By default, a payment would not outlast the outage. Five minutes are librdkafka's default.
+      Map<String, Object> settings = Map.of(
+          "bootstrap.servers", args[n],
+          "enable.idempotence", n % 2 == 0,
+          "delivery.timeout.ms", 300_000,
+          "max.block.ms", 300_000);
       var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
       new Thread(() -> run(producer, args[0])).start();
     }
