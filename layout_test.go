@@ -58,7 +58,7 @@ var allowed = map[string]string{
 	"internal/ids/filling":                "identity kafkalog pace records refill leaders progress",
 	"internal/ids/filling/pace":           "",
 	"internal/ids/filling/refill":         "keys replay",
-	"internal/ids/identity":               "origin",
+	"internal/ids/identity":               "origin progress",
 	"internal/ids/match":                  "",
 	"internal/ids/originals":              "kafkalog keys leaders plan records",
 	"internal/ids/originals/plan":         "",
@@ -87,7 +87,8 @@ var allowed = map[string]string{
 	"internal/socket/peer":                "",
 	"internal/socket/pool":                "",
 	"internal/socket/ports":               "",
-	"internal/store/deadletter":           "counts identity kafkalog",
+	"internal/store/deadletter":           "counts identity kafkalog backoff leaders outbox progress records",
+	"internal/store/deadletter/outbox":    "",
 	"internal/store/journal":              "frame keys stamp",
 	"internal/store/keystore":             "certs filling flow keys refill replay sizing",
 	"internal/store/keystore/flow":        "",
@@ -142,7 +143,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
+var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/store/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

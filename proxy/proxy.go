@@ -163,8 +163,7 @@ func Start(cfg Config) (*Proxy, error) {
 	}
 	p.common.Notices.Unlisted = &p.stats.Messages.Unlisted
 	p.common.Notices.Sightings = &p.stats.Messages.Sightings
-	deadLetterKafka := deadletter.Kafka{Brokers: cfg.Bootstrap, Dialer: cfg.Dialer, Cluster: cfg.Cluster}
-	p.common.DeadLetters = deadletter.NewWriter(deadLetterKafka, &p.stats.Messages.DeadLetters, p.log)
+	p.common.DeadLetters = deadletter.NewWriter(deadletter.Kafka{Cluster: cfg.Cluster}, cfg.GiveUp, &p.stats.Messages.DeadLetters, p.log)
 	var err error
 	p.idle, err = cold.New(cfg.CacheBytes)
 	if err != nil {

@@ -116,7 +116,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 	health.CommandPrefix = setup.CommandPrefix(cfg)
 	health.Registry, health.ForwardsUnchecked = settings.Keys.Registry, settings.Keys.Forward
 	health.AcceptConflicts(acceptingConflicts(cfg.IdempotencyKeys))
-	letters := watchDeadLetters(quit, deadletter.Kafka{Brokers: cfg.UpstreamBrokers, Dialer: dialer, Cluster: cluster}, cluster.Ready(), page, log)
+	letters := watchDeadLetters(quit, deadletter.Kafka{Cluster: cluster}, cluster.Ready(), page, log)
 	handler := withProblems(health, p, &settings, cfg, letters, misspeltProtection(warnings))
 	handler = withStartup(handler, cfg.StateDir, log)
 	handler = machineOf(cfg).Announce(handler)

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
-// The proxy writes its dead letters with the real sarama, so they are answered at once (see answerNow). Their topic has
+// The proxy's dead letters are answered at once (see answerNow). Their topic has
 // one partition, which any broker leads. Its connections break like all others.
 const (
 	lettersTopic  = "left-out"
@@ -21,7 +21,7 @@ func isAboutLetters(req *kmsg.MetadataRequest) bool {
 	return len(req.Topics) == 1 && req.Topics[0].Topic != nil && *req.Topics[0].Topic == lettersTopic
 }
 
-// describeLetters names only this broker, since sarama chooses among several by chance.
+// describeLetters names this broker as the leader, and lists no other.
 func (b *broker) describeLetters(req *kmsg.MetadataRequest) kmsg.Response {
 	r := req.ResponseKind().(*kmsg.MetadataResponse)
 	r.Brokers = []kmsg.MetadataResponseBroker{{NodeID: b.id, Host: fmt.Sprintf("b%d", b.id), Port: 9092}}

@@ -3,7 +3,6 @@ package kafkalog
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,9 +44,11 @@ func (l Log) Append(ctx context.Context, batch []byte) (a Appended, err error) {
 		if err != nil {
 			return err
 		}
+		const withZstd = 7 // Kafka 2.1
+		req := r.produceRequest(max(withZstd, version), kmsg.ProduceRequestTopicPartition{Partition: r.Index, Records: batch})
 		a.Resent = a.Sent
 		a.Sent = true
-		a.Response, err = Produced(r.Ask(ctx, r.produceRequest(version, batch)))
+		a.Response, err = Produced(r.Ask(ctx, req))
 		if err != nil {
 			a.Lost = true
 			return fmt.Errorf("can't write to %s/%d: %w", r.Topic, r.Index, err)
@@ -61,32 +62,4 @@ func (l Log) Append(ctx context.Context, batch []byte) (a Appended, err error) {
 		return a, nil
 	}
 	return a, err
-}
-
-// Versions of Produce.
-const (
-	withZstd         = 7 // Kafka 2.1
-	withRecordErrors = 8 // Kafka 2.4
-)
-
-// produceVersion returns the version of Produce for the connection.
-func (r *Reader) produceVersion(ctx context.Context) (int16, error) {
-	if r.Versions.produce == 0 {
-		offered, err := r.Offered(ctx)
-		if err != nil {
-			return 0, err
-		}
-		r.Versions.produce = max(withZstd, offered.Nearest(kmsg.Produce, withRecordErrors))
-	}
-	return r.Versions.produce, nil
-}
-
-// produceRequest returns a request that writes a batch.
-func (r *Reader) produceRequest(version int16, batch []byte) *kmsg.ProduceRequest {
-	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.Acks, req.TimeoutMillis = version, -1, int32(ReplicasTimeout/time.Millisecond)
-	one := kmsg.NewProduceRequestTopicPartition()
-	one.Partition, one.Records = r.Index, batch
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: r.Topic, Partitions: []kmsg.ProduceRequestTopicPartition{one}}}
-	return req
 }

@@ -11,15 +11,22 @@ import (
 func Assemble(all []identity.Record) *Batch {
 	b := &Batch{header: wire.BatchHeader{ProducerID: -1}, records: make([]record, len(all))}
 	for i, r := range all {
-		content := appendNullable(appendNullable(nil, r.Key), r.Value)
-		content = binary.AppendVarint(content, int64(len(r.Headers)))
-		for _, h := range r.Headers {
-			content = appendNullable(appendNullable(content, h.Name), h.Value)
-		}
-		b.records[i].setContent(content)
+		b.records[i].setContent(encodeContent(&r))
 		b.records[i].timestampDelta = r.Timestamp
 	}
 	return b
+}
+
+// encodeContent returns a record's key, value and headers, as they lie in a batch.
+func encodeContent(r *identity.Record) []byte {
+	content := appendNullable(appendNullable(nil, r.Key), r.Value)
+	content = binary.AppendVarint(content, int64(len(r.Headers)))
+	for _, h := range r.Headers {
+		content = binary.AppendVarint(content, int64(len(h.Name))) // a name can be empty, but not null
+		content = append(content, h.Name...)
+		content = appendNullable(content, h.Value)
+	}
+	return content
 }
 
 // appendNullable appends what fieldAt reads.

@@ -152,23 +152,6 @@ func (o Offered) Lacks() (all []*Lack) {
 	return all
 }
 
-// ofDeadLetters lists the requests of the producer for dead letters. That is sarama's, which chooses among these versions by itself.
-var ofDeadLetters = []kind{
-	{kmsg.Produce, wire.MinProduce, 9, ForWriting},
-	{kmsg.Metadata, 4, 11, ForWriting},
-	{kmsg.InitProducerID, 0, 4, ForStamps},
-}
-
-// CheckDeadLetters returns a *Lack if the broker has dropped the versions in which dead letters are written.
-func (o Offered) CheckDeadLetters() error {
-	for _, k := range ofDeadLetters {
-		if _, lack := o.oldestOf(k); lack != nil && lack.newest >= 0 {
-			return lack
-		}
-	}
-	return nil
-}
-
 // Lack is the error for a request of which a broker and Oncegate have no version in common.
 type Lack struct {
 	Need Need

@@ -1,103 +1,69 @@
 package deadletter
 
 import (
-	"net"
-	"strconv"
+	"errors"
+	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/leaders"
 )
 
-// leaders tells a producer of sarama who leads its topic's partitions. sarama's own client would ask one broker at random, and
-// wait for it even if it hangs.
-type leaders struct {
-	sarama.Client // only an idempotent producer connects through it, for its producer id
-	p             *Producer
+// silentAfter is the time without a response after which a producer asks whether that broker still leads.
+const silentAfter = time.Second
 
-	mu      slowLock
-	addrs   map[int32]string          // by partition; "" for none
-	brokers map[string]*sarama.Broker // by address
-}
-
-func (p *Producer) newLeaders(cfg *sarama.Config) (*leaders, error) {
-	client, err := sarama.NewClient(p.kafka.Brokers, cfg)
-	return &leaders{Client: client, p: p, mu: newSlowLock(), addrs: p.topic.leaders, brokers: make(map[string]*sarama.Broker)}, err
-}
-
-func addrOf(b kmsg.MetadataResponseBroker) string {
-	return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-}
-
-// leadersIn returns the address of each partition's leader, from a response about one topic.
-func leadersIn(resp *kmsg.MetadataResponse) map[int32]string {
-	byID, byPartition := make(map[int32]string), make(map[int32]string)
-	for _, b := range resp.Brokers {
-		byID[b.NodeID] = addrOf(b)
-	}
-	for _, p := range resp.Topics[0].Partitions {
-		byPartition[p.Partition] = byID[p.Leader]
-	}
-	return byPartition
-}
-
-// RefreshMetadata is called after a failure. So it asks another broker each time, since one may have stale metadata.
-func (l *leaders) RefreshMetadata(...string) error {
-	resp, err := l.p.kafka.metadata(l.p.life, l.p.topic.name, true, true)
-	if err != nil {
-		return err
-	}
-	if code := resp.Topics[0].ErrorCode; code != wire.None {
-		return sarama.KError(code)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.addrs = leadersIn(resp)
-	return nil
-}
-
-func (l *leaders) Partitions(string) (all []int32, _ error) {
-	for i := range int32(len(l.p.topic.leaders)) {
-		all = append(all, i)
-	}
-	return all, nil
-}
-
-// Leader waits a little for an election, as sarama's client does.
-func (l *leaders) Leader(_ string, partition int32) (*sarama.Broker, error) {
-	retry := l.Config().Metadata.Retry
-	for tries := 0; ; tries++ {
-		if b := l.known(partition); b != nil {
-			_ = b.Open(l.Config()) // it may be open, and the first request gets any other error
-			return b, nil
+// followLeaders asks for the leaders after a failure, and while one is silent. It runs while messages wait.
+func (p *Producer) followLeaders() {
+	var pauses backoff.Pauses
+	for p.life.Err() == nil {
+		select {
+		case <-p.trouble:
+			pauses.Wait(p.life, time.Time{})
+		case <-time.After(silentAfter):
+			pauses = backoff.Pauses{}
+		case <-p.life.Done():
 		}
-		if tries > 2*retry.Max {
-			return nil, sarama.ErrLeaderNotAvailable
+		isOver, mustAsk := p.review()
+		if isOver {
+			return
 		}
-		sleep(l.p.life, retry.Backoff)
-		if err := l.RefreshMetadata(); err != nil {
-			return nil, err
+		if mustAsk {
+			found, err := p.brokers.LookUp(p.life, leaders.Question{Topic: p.topic, NeedsWitness: true})
+			p.change(func() { p.takeLeaders(found, err) })
 		}
 	}
 }
 
-// known returns a partition's leader, or nil.
-func (l *leaders) known(partition int32) *sarama.Broker {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	addr := l.addrs[partition]
-	if addr != "" && l.brokers[addr] == nil {
-		l.brokers[addr] = sarama.NewBroker(addr)
+// review fails the calls that have waited too long, and says what followLeaders does next.
+func (p *Producer) review() (isOver, mustAsk bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.outbox.Expire(p.now(), errSilent)
+	p.isFollowing = !p.outbox.IsEmpty()
+	mustAsk = p.outbox.SeeksLeaders()
+	for _, f := range p.flights {
+		mustAsk = mustAsk || f.isSilent()
 	}
-	return l.brokers[addr]
+	return !p.isFollowing, mustAsk
 }
 
-func (l *leaders) Close() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, b := range l.brokers {
-		_ = b.Close() // it may not be open
+// takeLeaders takes the result of a lookup. If no broker has answered, the known leaders are tried again. The caller holds p.mu.
+func (p *Producer) takeLeaders(found leaders.Topic, err error) {
+	switch {
+	case errors.Is(err, sarama.ErrUnknownTopicOrPartition), kafkalog.IsFinal(err):
+		p.outbox.FailAll(err)
+	case err != nil:
+	case len(found.Leaders) < p.partitions: // the topic was created again
+		p.outbox.FailAll(sarama.ErrUnknownTopicOrPartition)
+	default:
+		p.leaders = found
 	}
-	return l.Client.Close()
+	p.outbox.SetLeaders(p.leaders.AddrOf, sarama.ErrLeaderNotAvailable)
+	for _, f := range p.flights {
+		if f.isSilent() && p.outbox.HasMoved(f.Request) { // a former leader that hangs would never answer
+			f.cancel()
+		}
+	}
 }

@@ -1,6 +1,6 @@
 // Package deadletter keeps the messages that a rule skips, in the topic that the rule's option
-// dead-letter= names. An extra copy does no harm there. So they are written with a client library's
-// producer, and not with Oncegate's own writer.
+// dead-letter= names. An extra copy does no harm there. So they are written by a plain producer,
+// and not by the writer that carries the batches of clients.
 package deadletter
 
 import (

@@ -53,6 +53,14 @@ func divide(letters Letters) (parts []part, err error) {
 	return parts, err
 }
 
+// largestOf returns the memory of the largest part.
+func largestOf(parts []part) (bytes int64) {
+	for _, p := range parts {
+		bytes = max(bytes, p.bytes)
+	}
+	return bytes
+}
+
 // rooms limits the memory of the parts in flight. Small parts don't queue behind large ones.
 type rooms struct{ small, large *semaphore.Weighted }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -35,16 +36,16 @@ func TestPartsCoverAllLetters(t *testing.T) {
 }
 
 func TestLettersAreBuiltOnlyInTheirRoom(t *testing.T) {
-	w := NewWriter(Kafka{}, new(counts.Letters), zap.NewNop())
+	w := NewWriter(Kafka{}, time.Minute, new(counts.Letters), zap.NewNop())
 	defer w.Close()
 	w.rooms.enter(t.Context(), largeRoomBytes)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	letters := copiesOf(&Letter{Record: identity.Record{Value: []byte("x")}}, 10_000)
-	var d *Delivery
-	allocations := testing.AllocsPerRun(1, func() { d = w.Post(ended, "left-out", letters) })
-	if !errors.Is(d.Err, context.Canceled) || allocations > 100 {
-		t.Errorf("%v allocations without room: %v", allocations, d.Err)
+	var err error
+	allocations := testing.AllocsPerRun(1, func() { err = w.Write(ended, "left-out", letters) })
+	if !errors.Is(err, context.Canceled) || allocations > 100 {
+		t.Errorf("%v allocations without room: %v", allocations, err)
 	}
 	if _, err := w.rooms.enter(t.Context(), smallPartBytes); err != nil {
 		t.Errorf("a small part: %v", err)

@@ -5,13 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"sync"
 	"time"
 
 	"github.com/IBM/sarama"
-	"golang.org/x/sync/semaphore"
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/leaders"
+	"github.com/oncegate/oncegate/internal/progress"
+	"github.com/oncegate/oncegate/internal/store/deadletter/outbox"
 )
 
 // Message is a record, and the partition that it goes to.
@@ -30,23 +33,49 @@ func (m *Message) Size() int {
 	return n
 }
 
-// Producer writes to one topic with acks=all. It is safe for concurrent use.
-type Producer struct {
-	kafka      Kafka
-	topic      topicInfo
-	idempotent bool
-	life       context.Context // the connections are closed when it ends
-	end        context.CancelFunc
-	inFlight   *semaphore.Weighted // bytes; see maxInFlight
+// clientID lets a broker's quotas and logs tell these writes from others.
+const clientID = "oncegate-dead-letters"
 
-	// sarama refuses a message that is larger than its batches may be, and does not split a batch that the broker
-	// refuses. So large messages have a producer of their own, which writes them one by one.
-	mu             slowLock
-	batched, alone sarama.SyncProducer // nil until they are needed
-	clients        []*leaders          // theirs
+const (
+	maxBatchBytes = 512 << 10
+	// maxRequestBytes keeps each request below 1,000,000 bytes, since some services close the connection after a larger one.
+	maxRequestBytes = 900_000
+	// linger lets the batches of a client's request share one write. Otherwise the first would go alone, and the others a round
+	// trip later.
+	linger = time.Millisecond
+	// commandPatience is how long a command waits without progress. It outlasts an election.
+	commandPatience = time.Minute
+)
+
+var errSilent = errors.New("the topic's leader does not answer")
+
+// Producer writes to one topic with acks=all. It carries out what its outbox decides, with one request in flight for each leader.
+// It is safe for concurrent use.
+type Producer struct {
+	topic      string
+	partitions int
+	id         int64 // −1 unless it is idempotent
+	epoch      int16
+	brokers    kafkalog.Brokers
+	client     kafkalog.LeaderClient
+	stored     *progress.Watch // gets each batch that Kafka has stored
+	began      time.Time
+	trouble    chan struct{} // wakes followLeaders
+	life       context.Context
+	end        context.CancelFunc
+	running    sync.WaitGroup
+
+	mu          sync.Mutex
+	outbox      *outbox.Outbox[*identity.Record]
+	leaders     leaders.Topic
+	flights     map[string]*flight       // by the leader's address
+	lastTook    map[string]time.Duration // the same for the time of the last request
+	isLingering bool
+	isFollowing bool // followLeaders runs
 }
 
-// Producer returns an idempotent producer for a topic that exists. The caller must close it.
+// Producer returns an idempotent producer for a topic that exists. After its first error, it writes nothing more. The caller must
+// close it.
 func (k Kafka) Producer(ctx context.Context, topic string) (*Producer, error) {
 	t, err := k.describe(ctx, topic, false)
 	if err != nil {
@@ -55,59 +84,127 @@ func (k Kafka) Producer(ctx context.Context, topic string) (*Producer, error) {
 	if t.forbidden {
 		return nil, fmt.Errorf("the user may not write to the topic %s; give it WRITE", topic)
 	}
-	return k.producer(ctx, t, true), nil
+	return k.producer(ctx, t, outbox.Config{Patience: int64(commandPatience), IsIdempotent: true}, new(progress.Watch))
 }
 
-func (k Kafka) producer(ctx context.Context, t topicInfo, idempotent bool) *Producer {
-	p := &Producer{kafka: k, topic: t, mu: newSlowLock(), idempotent: idempotent, inFlight: semaphore.NewWeighted(maxInFlight)}
+// producer returns a producer that works until ctx ends. It sets the sizes in cfg.
+func (k Kafka) producer(ctx context.Context, t topicInfo, cfg outbox.Config, stored *progress.Watch) (*Producer, error) {
+	brokers := k.Cluster.Leaders().As(clientID)
+	found, err := brokers.LookUp(ctx, leaders.Question{Topic: t.name})
+	if err != nil {
+		return nil, fmt.Errorf("topic %s: %w", t.name, err)
+	}
+	cfg.BatchBytes = min(cmp.Or(t.maxBytes, maxBatchBytes), maxBatchBytes)
+	cfg.RequestBytes = maxRequestBytes
+	p := &Producer{
+		topic:      t.name,
+		partitions: len(found.Leaders),
+		id:         -1,
+		brokers:    brokers,
+		stored:     stored,
+		began:      time.Now(),
+		trouble:    make(chan struct{}, 1),
+		outbox:     outbox.New[*identity.Record](cfg, len(found.Leaders)),
+		flights:    make(map[string]*flight),
+		lastTook:   make(map[string]time.Duration),
+	}
+	if cfg.IsIdempotent {
+		p.id, p.epoch, err = k.Cluster.LeaseProducerID("")
+		if err != nil {
+			return nil, err
+		}
+	}
+	p.takeLeaders(found, nil)
 	p.life, p.end = context.WithCancel(ctx)
-	return p
+	return p, nil
 }
 
 // Close ends the connections. No Send may be in progress.
 func (p *Producer) Close() {
-	for _, one := range []sarama.SyncProducer{p.batched, p.alone} {
-		if one != nil {
-			one.Close()
-		}
-	}
 	p.end()
-	for _, client := range p.clients {
-		client.Close()
+	p.running.Wait()
+	p.client.Close()
+}
+
+// Send writes messages in their order, and returns when Kafka has stored all of them. A message without a timestamp gets the
+// current time. After an error, some may be stored, and their bytes may still be read until Close.
+func (p *Producer) Send(all []Message) error { return p.send(p.life, all) }
+
+// send is Send for a caller that waits only until ctx ends.
+func (p *Producer) send(ctx context.Context, all []Message) error {
+	if len(all) == 0 {
+		return nil
+	}
+	for _, m := range all {
+		if m.Partition < 0 || int(m.Partition) >= p.partitions {
+			return fmt.Errorf("partition %d: %w", m.Partition, sarama.ErrUnknownTopicOrPartition)
+		}
+	}
+	result := make(chan error, 1)
+	call := &outbox.Call{OnEnd: func(err error) { result <- err }}
+	p.add(call, all)
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+	case <-p.life.Done():
+	}
+	p.change(func() { p.outbox.Withdraw(call, cmp.Or(context.Cause(ctx), p.life.Err())) })
+	return <-result
+}
+
+// add queues the messages of a call.
+func (p *Producer) add(call *outbox.Call, all []Message) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := p.now()
+	for _, m := range all {
+		if m.Timestamp < 0 {
+			m.Timestamp = time.Now().UnixMilli()
+		}
+		p.outbox.Add(call, m.Partition, &m.Record, m.Size(), now)
+	}
+	if !p.isFollowing {
+		p.isFollowing = true
+		p.running.Go(p.followLeaders)
+	}
+	if !p.isLingering {
+		p.isLingering = true
+		p.running.Go(func() {
+			sleep(p.life, linger)
+			p.change(func() { p.isLingering = false })
+		})
 	}
 }
 
-// batchBytes returns the limit of a batch before compression.
-func (p *Producer) batchBytes() int {
-	const largest = 512 << 10
-	return min(cmp.Or(p.topic.maxBytes, largest), largest)
-}
-
-// maxInFlight keeps each request below 1,000,000 bytes, since some services close the connection after a larger one.
-// sarama limits only a partition's batch, and puts all that it has for a broker into one request. So it never gets more.
-const maxInFlight = 900_000
-
-// Send writes messages in their order, and returns when Kafka has stored all of them. After an
-// error, some may be stored.
-func (p *Producer) Send(all []Message) error {
-	isLarge := func(m *Message) bool { return m.Size() > p.batchBytes() }
-	for len(all) > 0 {
-		large, n, size := isLarge(&all[0]), 1, all[0].Size()
-		for n < len(all) && isLarge(&all[n]) == large && size+all[n].Size() <= maxInFlight {
-			size += all[n].Size()
-			n++
+// change calls f under the lock, and then starts whatever can go next.
+func (p *Producer) change(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f()
+	for _, inFlight := range p.flights {
+		if p.outbox.MustAbort(inFlight.Request) {
+			inFlight.cancel()
 		}
-		refused, err := p.send(all[:n], large)
-		if !large && isMessageError(err) { // the limit may be unknown, and a single message may be the cause
-			_, err = p.send(refused, true)
-		}
-		if err != nil {
-			return err
-		}
-		all = all[n:]
 	}
-	return nil
+	isBusy := func(leader string) bool { return p.flights[leader] != nil }
+	for p.life.Err() == nil {
+		req := p.outbox.Next(isBusy)
+		if req == nil {
+			break
+		}
+		p.launch(req)
+	}
+	if p.outbox.SeeksLeaders() {
+		select {
+		case p.trouble <- struct{}{}:
+		default:
+		}
+	}
 }
+
+// now returns the outbox's time.
+func (p *Producer) now() int64 { return int64(time.Since(p.began)) }
 
 // isMessageError reports whether an error is caused by a message, so that the broker would accept
 // others.
@@ -117,126 +214,4 @@ func isMessageError(err error) bool {
 
 func isTooLarge(err error) bool {
 	return errors.Is(err, sarama.ErrMessageSizeTooLarge) || errors.Is(err, sarama.ErrMessageSetSizeTooLarge)
-}
-
-// send returns the messages that have failed, and the error of the first.
-func (p *Producer) send(all []Message, alone bool) (failed []Message, err error) {
-	to, err := p.connect(alone)
-	if err != nil {
-		return all, err
-	}
-	converted, size := make([]*sarama.ProducerMessage, len(all)), int64(0)
-	for i := range all {
-		converted[i] = p.convert(&all[i])
-		size += int64(all[i].Size())
-	}
-	if !alone {
-		if err := p.inFlight.Acquire(p.life, size); err != nil {
-			return all, err
-		}
-		defer p.inFlight.Release(size)
-	}
-	err = to.SendMessages(converted)
-	errs, ok := errors.AsType[sarama.ProducerErrors](err)
-	if !ok {
-		return nil, err
-	}
-	for _, e := range errs {
-		failed = append(failed, *e.Msg.Metadata.(*Message))
-	}
-	return failed, errs[0].Err
-}
-
-// lastTimestamp is in the year 2200. sarama can't write a time before 1970, or much later than
-// this.
-const lastTimestamp = 7258118400000
-
-func (p *Producer) convert(m *Message) *sarama.ProducerMessage {
-	out := &sarama.ProducerMessage{
-		Topic:     p.topic.name,
-		Partition: m.Partition,
-		Key:       sarama.ByteEncoder(m.Key),
-		Value:     sarama.ByteEncoder(m.Value),
-		Metadata:  m,
-	}
-	if 0 <= m.Timestamp && m.Timestamp <= lastTimestamp {
-		out.Timestamp = time.UnixMilli(m.Timestamp)
-	}
-	out.Headers = make([]sarama.RecordHeader, len(m.Headers))
-	for i, h := range m.Headers {
-		out.Headers[i] = sarama.RecordHeader{Key: h.Name, Value: h.Value}
-	}
-	return out
-}
-
-// connect returns one of the two producers.
-func (p *Producer) connect(alone bool) (_ sarama.SyncProducer, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	one := &p.batched
-	if alone {
-		one = &p.alone
-	}
-	if *one != nil {
-		return *one, nil
-	}
-	client, err := p.newLeaders(p.config(alone))
-	if err != nil {
-		return nil, err
-	}
-	p.clients = append(p.clients, client)
-	*one, err = sarama.NewSyncProducerFromClient(client)
-	return *one, err
-}
-
-func (p *Producer) config(alone bool) *sarama.Config {
-	cfg := sarama.NewConfig()
-	cfg.ClientID = "oncegate-dead-letters"
-	cfg.Version = sarama.V2_8_0_0 // see versions.Offered.CheckDeadLetters
-	cfg.Net.Proxy.Enable = true
-	cfg.Net.Proxy.Dialer = saramaDialer{p}
-	cfg.Net.ReadTimeout = 15 * time.Second
-	cfg.Net.MaxOpenRequests = 1 // keeps the order
-	cfg.Metadata.Full = false
-	cfg.Metadata.RefreshFrequency = 0 // see leaders
-	cfg.Producer.Partitioner = sarama.NewManualPartitioner
-	cfg.Producer.RequiredAcks = sarama.WaitForAll
-	cfg.Producer.Idempotent = p.idempotent
-	cfg.Producer.Return.Successes = true
-	cfg.Producer.Retry.Max = 10
-	cfg.Producer.Retry.Backoff = 200 * time.Millisecond
-	if alone {
-		cfg.Producer.MaxMessageBytes = int(sarama.MaxRequestSize) - 1
-		cfg.Producer.Flush.MaxMessages = 1
-		cfg.Producer.Compression = sarama.CompressionGZIP // it may have fitted into its topic only compressed
-		return cfg
-	}
-	cfg.Producer.MaxMessageBytes = p.batchBytes()
-	cfg.Producer.Compression = sarama.CompressionSnappy
-	// Otherwise the first message would go alone, and the others a round trip later.
-	cfg.Producer.Flush.Frequency = time.Millisecond
-	return cfg
-}
-
-// saramaDialer gives sarama connections that have completed TLS and the login. When a SASL session
-// expires (KIP-368), the broker closes the connection, and sarama retries on a new one.
-type saramaDialer struct{ p *Producer }
-
-func (d saramaDialer) Dial(_, addr string) (net.Conn, error) {
-	conn, err := d.p.kafka.Dialer.Dial(d.p.life, addr)
-	if err != nil {
-		return nil, err
-	}
-	return boundConn{conn, context.AfterFunc(d.p.life, func() { conn.Close() })}, nil
-}
-
-// boundConn is closed when a context ends, because sarama takes no context.
-type boundConn struct {
-	net.Conn
-	unbind func() bool
-}
-
-func (c boundConn) Close() error {
-	c.unbind()
-	return c.Conn.Close()
 }

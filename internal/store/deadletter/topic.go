@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,22 +16,14 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
-// Dialer connects to brokers with Oncegate's own TLS and login. An *upstream.Dialer is one.
-type Dialer interface {
-	Dial(ctx context.Context, addr string) (net.Conn, error)
-	Ask(ctx context.Context, conn net.Conn, req kmsg.Request) (kmsg.Response, error)
-	Authenticates() bool
-	Mechanisms(ctx context.Context, addr string) []string
-}
-
 // Kafka says how to reach a cluster.
 type Kafka struct {
-	Brokers []string // bootstrap addresses
-	Dialer  Dialer
-	// Cluster answers all that needs no leader. A command that runs once has none, and asks at the bootstrap addresses.
+	// Cluster is an *upstream.Cluster in the product. It connects with Oncegate's own TLS and login.
 	Cluster interface {
 		kafkalog.AnyBroker
+		kafkalog.Cluster
 		Guarded() bool
+		LeaseProducerID(clusterID string) (id int64, epoch int16, err error)
 	}
 }
 
@@ -75,11 +67,10 @@ func (k Kafka) Check(ctx context.Context, topic string, sources ...string) ([]Pr
 type topicInfo struct {
 	name      string
 	missing   bool
-	creates   string           // if it is missing: auto.create.topics.enable, "" if it is not known
-	forbidden bool             // Oncegate's user may not write to it
-	policy    string           // cleanup.policy, "" if it is not known
-	maxBytes  int              // max.message.bytes, 0 if it is not known
-	leaders   map[int32]string // see leadersIn
+	creates   string // if it is missing: auto.create.topics.enable, "" if it is not known
+	forbidden bool   // Oncegate's user may not write to it
+	policy    string // cleanup.policy, "" if it is not known
+	maxBytes  int    // max.message.bytes, 0 if it is not known
 }
 
 // problem returns the worst problem of a dead-letter topic, or nil if it has none.
@@ -108,56 +99,6 @@ var errNoLogin = &Problem{
 	Fatal:  true,
 }
 
-// ask sends a request that any broker can answer. For another, see upstream.Cluster.Ask.
-func (k Kafka) ask(ctx context.Context, req kmsg.Request, another bool) (kmsg.Response, error) {
-	if k.Cluster != nil && k.Cluster.Guarded() {
-		return nil, errNoLogin
-	}
-	if k.Cluster != nil {
-		return kafkalog.AskAny(ctx, k.Cluster, req, another)
-	}
-	return firstOf(ctx, k.Brokers, func(ctx context.Context, addr string) (kmsg.Response, error) {
-		resp, err := k.askAt(ctx, addr, req)
-		if err != nil && !isLacking(err) && !k.Dialer.Authenticates() && len(k.Dialer.Mechanisms(ctx, addr)) > 0 {
-			return nil, errNoLogin
-		}
-		return resp, err
-	})
-}
-
-// firstOf asks a few brokers at once, and returns the first response, or all errors.
-func firstOf[B any](ctx context.Context, brokers []B, ask func(context.Context, B) (kmsg.Response, error)) (kmsg.Response, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	responses, errs := make(chan kmsg.Response, len(brokers)), make([]error, len(brokers))
-	for i, b := range brokers {
-		go func() {
-			resp, err := ask(ctx, b)
-			errs[i] = err
-			responses <- resp
-		}()
-	}
-	for range brokers {
-		if resp := <-responses; resp != nil {
-			return resp, nil
-		}
-	}
-	return nil, errors.Join(errs...)
-}
-
-func (k Kafka) askAt(ctx context.Context, addr string, req kmsg.Request) (kmsg.Response, error) {
-	conn, err := k.Dialer.Dial(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	resp, err := k.Dialer.Ask(ctx, conn, req)
-	if err != nil {
-		return nil, fmt.Errorf("broker %s: %w", addr, err)
-	}
-	return resp, nil
-}
-
 func isLacking(err error) bool {
 	_, is := errors.AsType[*versions.Lack](err)
 	return is
@@ -170,7 +111,7 @@ func (k Kafka) metadata(ctx context.Context, topic string, create, another bool)
 	req.AllowAutoTopicCreation = create
 	req.IncludeTopicAuthorizedOperations = true
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	raw, err := k.ask(ctx, req, another)
+	raw, err := kafkalog.AskAny(ctx, k.Cluster, req, another)
 	if err != nil {
 		return nil, err
 	}
@@ -184,8 +125,8 @@ func (k Kafka) metadata(ctx context.Context, topic string, create, another bool)
 // describe returns a topic's details. For create, see metadata.
 func (k Kafka) describe(ctx context.Context, topic string, create bool) (topicInfo, error) {
 	t := topicInfo{name: topic}
-	if err := k.checkVersions(ctx); err != nil {
-		return t, err
+	if k.Cluster.Guarded() {
+		return t, errNoLogin
 	}
 	resp, err := k.metadata(ctx, topic, create, false)
 	if err == nil && resp.Topics[0].ErrorCode == wire.UnknownTopicOrPartition { // that broker may be out of date
@@ -201,14 +142,13 @@ func (k Kafka) describe(ctx context.Context, topic string, create bool) (topicIn
 		return t, nil
 	case wire.UnknownTopicOrPartition, wire.LeaderNotAvailable:
 		t.missing = true
-		t.creates = k.autoCreates(ctx, resp.Brokers)
+		t.creates = k.autoCreates(ctx, resp)
 		return t, nil
 	default:
 		return t, fmt.Errorf("topic %s: %w", topic, kafkaerr.FromCode(code))
 	}
-	t.leaders = leadersIn(resp)
 	t.forbidden = lacksWrite(resp.Topics[0].AuthorizedOperations)
-	described, err := k.ask(ctx, kafkalog.DescribeConfigsRequest([]string{topic}, "cleanup.policy", "max.message.bytes"), false)
+	described, err := kafkalog.AskAny(ctx, k.Cluster, kafkalog.DescribeConfigsRequest([]string{topic}, "cleanup.policy", "max.message.bytes"), false)
 	if isLacking(err) {
 		return t, nil
 	}
@@ -221,15 +161,6 @@ func (k Kafka) describe(ctx context.Context, topic string, create bool) (topicIn
 	return t, nil
 }
 
-// checkVersions returns an error if the broker would refuse the producer's requests.
-func (k Kafka) checkVersions(ctx context.Context) error {
-	resp, err := k.ask(ctx, kmsg.NewPtrApiVersionsRequest(), false)
-	if err != nil {
-		return err
-	}
-	return versions.In(resp.(*kmsg.ApiVersionsResponse)).CheckDeadLetters()
-}
-
 // lacksWrite reports whether a list of rights lacks WRITE. A user who gets a list may describe the
 // topic, so a list without DESCRIBE carries no information.
 func lacksWrite(rights int32) bool {
@@ -237,18 +168,37 @@ func lacksWrite(rights int32) bool {
 }
 
 // autoCreates returns the brokers' auto.create.topics.enable, "" if they do not tell. A broker tells only its own settings. So
-// two are asked, of which one may have failed.
-func (k Kafka) autoCreates(ctx context.Context, brokers []kmsg.MetadataResponseBroker) string {
-	const name = "auto.create.topics.enable"
-	resp, err := firstOf(ctx, brokers[:min(2, len(brokers))], func(ctx context.Context, b kmsg.MetadataResponseBroker) (kmsg.Response, error) {
-		req := kafkalog.DescribeConfigsRequest([]string{strconv.Itoa(int(b.NodeID))}, name)
-		req.Resources[0].ResourceType = kmsg.ConfigResourceTypeBroker
-		return k.askAt(ctx, addrOf(b), req)
-	})
-	if err != nil {
-		return ""
+// a second one is asked if the first fails, or seems to hang.
+func (k Kafka) autoCreates(ctx context.Context, resp *kmsg.MetadataResponse) string {
+	const patience = 2 * time.Second
+	addrs := kafkalog.BrokersIn(resp)
+	first, last := resp.Brokers[0].NodeID, resp.Brokers[len(resp.Brokers)-1].NodeID
+	if first != last {
+		soon, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		if value, err := k.autoCreatesAt(soon, first, addrs[first]); err == nil {
+			return value
+		}
 	}
-	return settingsIn(resp)[name]
+	value, _ := k.autoCreatesAt(ctx, last, addrs[last])
+	return value
+}
+
+// autoCreatesAt is autoCreates for one broker.
+func (k Kafka) autoCreatesAt(ctx context.Context, id int32, addr string) (value string, err error) {
+	const name = "auto.create.topics.enable"
+	req := kafkalog.DescribeConfigsRequest([]string{strconv.Itoa(int(id))}, name)
+	req.Resources[0].ResourceType = kmsg.ConfigResourceTypeBroker
+	var client kafkalog.LeaderClient
+	defer client.Close()
+	err = kafkalog.RunAt(ctx, &client, k.Cluster.Leaders(), "", addr, func(broker *kafkalog.Reader) error {
+		resp, err := broker.Ask(ctx, req)
+		if err == nil {
+			value = settingsIn(resp)[name]
+		}
+		return err
+	})
+	return value, err
 }
 
 // settingsIn returns the settings in a DescribeConfigs response, as far as the user may see them.

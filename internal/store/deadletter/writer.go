@@ -11,8 +11,11 @@ import (
 	"github.com/IBM/sarama"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/progress"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/store/deadletter/outbox"
 )
 
 // retryBackoff is the time between a failure and the next attempt to reach a topic.
@@ -20,14 +23,16 @@ const retryBackoff = time.Second
 
 // Writer writes letters to their topics. It connects when the first letter arrives. It is safe for concurrent use.
 type Writer struct {
-	kafka   Kafka
-	counts  *counts.Letters
-	log     *zap.Logger
-	life    context.Context
-	end     context.CancelFunc
-	rooms   rooms
-	running sync.WaitGroup
-	topics  sync.Map // a *topicWriter by its topic's name
+	kafka    Kafka
+	patience time.Duration
+	stored   progress.Watch // of all topics, since they share the rooms
+	counts   *counts.Letters
+	log      *zap.Logger
+	life     context.Context
+	end      context.CancelFunc
+	rooms    rooms
+	running  sync.WaitGroup
+	topics   sync.Map // a *topicWriter by its topic's name
 }
 
 // topicWriter holds the state of one dead-letter topic.
@@ -45,14 +50,14 @@ type lease struct {
 	users sync.WaitGroup
 }
 
-// NewWriter returns a writer. The caller must close it.
-func NewWriter(k Kafka, counted *counts.Letters, log *zap.Logger) *Writer {
-	w := &Writer{kafka: k, counts: counted, log: log, rooms: newRooms()}
+// NewWriter returns a writer whose letters fail after they have made no progress for patience. The caller must close it.
+func NewWriter(k Kafka, patience time.Duration, counted *counts.Letters, log *zap.Logger) *Writer {
+	w := &Writer{kafka: k, patience: patience, counts: counted, log: log, rooms: newRooms()}
 	w.life, w.end = context.WithCancel(context.Background())
 	return w
 }
 
-// Close fails the letters in flight, and closes the connections. Post must not be called
+// Close fails the letters in flight, and closes the connections. Write must not be called
 // afterwards.
 func (w *Writer) Close() {
 	w.end()
@@ -64,77 +69,72 @@ func (w *Writer) Close() {
 	}
 }
 
-// Delivery is the result of one call of Post.
-type Delivery struct {
-	Done chan struct{} // is closed when Err is known
-	Err  error         // nil if Kafka has stored all
-}
-
 // Letters calls yield for some letters of one partition, from the index first on, until yield returns
 // false. A letter is valid only during that call.
 type Letters func(first int, yield func(*Letter) bool) error
 
-// Post starts to write letters. It reads them several times, and keeps none of their bytes. If that
-// fails at first, it writes none. Many letters are written in parts, and Post waits for all parts but
-// the last.
-func (w *Writer) Post(ctx context.Context, topic string, letters Letters) *Delivery {
+// Write returns nil once Kafka has stored some letters. It reads them several times, and keeps none of their bytes. If that
+// fails at first, it writes none. Many letters are written in parts.
+//
+// It has no deadline while Kafka stores letters. After an error, the client would only send the same repeats again.
+func (w *Writer) Write(ctx context.Context, topic string, letters Letters) error {
+	ctx, cancel := w.stored.Limit(ctx, w.patience, errSilent)
+	defer cancel()
 	parts, err := divide(letters)
-	for i := 0; i < len(parts) && err == nil; i++ {
-		var d *Delivery
-		d, err = w.post(ctx, topic, letters, parts[i])
-		if err != nil {
-			break
-		}
-		if i == len(parts)-1 {
-			return d
-		}
-		select {
-		case <-d.Done:
-			err = d.Err
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
+	if err != nil || len(parts) == 0 {
+		return err
 	}
-	d := &Delivery{Done: make(chan struct{}), Err: err}
-	close(d.Done)
-	return d
+	// The parts keep one place. If the calls of a backlog took turns, none might be done before its client's timeout.
+	leave, err := w.rooms.enter(ctx, largestOf(parts))
+	if err != nil {
+		return context.Cause(ctx)
+	}
+	var writing sync.WaitGroup
+	writing.Add(1)
+	defer writing.Done()
+	w.running.Go(func() {
+		writing.Wait()
+		leave()
+	})
+	for i := 0; i < len(parts) && err == nil; i++ {
+		err = w.writePart(ctx, topic, letters, parts[i], &writing)
+	}
+	return err
 }
 
-// post waits for the memory of a part, and starts to write it.
-func (w *Writer) post(ctx context.Context, topic string, letters Letters, p part) (*Delivery, error) {
-	leave, err := w.rooms.enter(ctx, p.bytes)
-	if err != nil {
-		return nil, err
-	}
+// writePart builds a part's messages, and writes them. They are in memory until writing is done, which may be after ctx has ended.
+func (w *Writer) writePart(ctx context.Context, topic string, letters Letters, p part, writing *sync.WaitGroup) error {
 	all := make([]Message, 0, p.count)
-	err = letters(p.first, func(l *Letter) bool {
+	err := letters(p.first, func(l *Letter) bool {
 		// The letters of one partition keep their order, because they get the same Partition. deliver maps
 		// that number to an existing partition.
 		all = append(all, Message{l.wrap(), int32(crc32.ChecksumIEEE([]byte(l.Topic))>>2) + l.Partition&(1<<30-1)})
 		return len(all) < p.count
 	})
 	if err != nil {
-		leave()
-		return nil, err
+		return err
 	}
-	d := &Delivery{Done: make(chan struct{})}
-	w.running.Go(func() {
-		defer close(d.Done)
-		defer leave()
-		d.Err = w.write(topic, all)
-	})
-	return d, nil
+	// Others may wait for the check of the topic, so that does not end with ctx.
+	result := make(chan error, 1)
+	writing.Go(func() { result <- w.write(ctx, topic, all) })
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // write returns when Kafka has stored all messages, or when that has failed.
-func (w *Writer) write(topic string, all []Message) error {
+func (w *Writer) write(ctx context.Context, topic string, all []Message) error {
 	found, _ := w.topics.LoadOrStore(topic, &topicWriter{mu: newSlowLock()})
 	box := found.(*topicWriter)
 	l, err := w.take(box, topic)
 	if err == nil {
-		err = l.deliver(all)
+		err = l.deliver(ctx, all)
 		l.users.Done()
 	}
+	_, isRefusal := kafkaerr.Code(err)
 	switch {
 	case err == nil:
 		if len(all) > 0 {
@@ -143,9 +143,11 @@ func (w *Writer) write(topic string, all []Message) error {
 		}
 		w.logResult(box, topic, nil)
 		return nil
+	case err == context.Canceled: // the client has gone, and nothing has failed
+		return err
 	case isTooLarge(err):
 		err = &Problem{What: "a message is too large for the dead-letter topic " + topic, Remedy: "raise its max.message.bytes"}
-	case l != nil && !isMessageError(err): // other letters can still use the producer
+	case l != nil && isRefusal && !isMessageError(err): // otherwise the next letters can use the producer
 		w.retire(box, l)
 	}
 	w.counts.Failed.Add(uint64(len(all)))
@@ -153,16 +155,16 @@ func (w *Writer) write(topic string, all []Message) error {
 	return err
 }
 
-func (l *lease) deliver(all []Message) error {
+func (l *lease) deliver(ctx context.Context, all []Message) error {
 	for i := range all {
-		all[i].Partition %= int32(len(l.topic.leaders))
+		all[i].Partition %= int32(l.partitions)
 	}
-	err := l.Send(all)
+	err := l.send(ctx, all)
 	if errors.Is(err, sarama.ErrInvalidTimestamp) { // the topic limits timestamps; a header keeps the original one
 		for i := range all {
 			all[i].Timestamp = -1
 		}
-		err = l.Send(all)
+		err = l.send(ctx, all)
 	}
 	return err
 }
@@ -206,14 +208,14 @@ func (w *Writer) open(topic string) (*lease, error) {
 	if p := t.problem(); p != nil && p.Fatal {
 		return nil, p
 	}
-	if len(t.leaders) == 0 {
-		return nil, fmt.Errorf("the dead-letter topic %s has no partition", topic)
+	p, err := w.kafka.producer(w.life, t, outbox.Config{Patience: int64(w.patience)}, &w.stored)
+	if err != nil {
+		return nil, err
 	}
-	return &lease{Producer: w.kafka.producer(w.life, t, false)}, nil
+	return &lease{Producer: p}, nil
 }
 
-// retire discards a producer that has failed. Its topic may have changed, and sarama would keep
-// failing for ten seconds.
+// retire discards a producer whose letters Kafka has refused. Its topic may have changed, so that is checked again.
 func (w *Writer) retire(box *topicWriter, l *lease) {
 	box.mu.Lock()
 	defer box.mu.Unlock()

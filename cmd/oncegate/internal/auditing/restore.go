@@ -172,7 +172,11 @@ func (f *restoreFlags) restore(ctx context.Context, stdout, stderr io.Writer) (n
 		return none, fmt.Errorf("Kafka does not tell whether %s is compacted, so a message might replace a newer value: give the user DESCRIBE_CONFIGS on the topic", f.topic)
 	}
 	if !f.dryRun {
-		kafka := deadletter.Kafka{Brokers: up.Brokers, Dialer: upstream.NewDialer(up)}
+		cluster := upstream.NewCluster(up, upstream.NewDialer(up))
+		running, stop := context.WithCancel(ctx)
+		defer stop()
+		go cluster.Run(running) // it learns the other brokers, since the bootstrap broker may fail
+		kafka := deadletter.Kafka{Cluster: cluster}
 		producer, err := kafka.Producer(ctx, f.topic)
 		if err != nil {
 			return none, err

@@ -108,7 +108,7 @@ func (r *Report) Kafka(ctx context.Context, up upstream.Config, plan Plan) {
 	} else {
 		plan.Stamp = c.checkClientLogins(first)
 	}
-	c.checkDeadLetters(ctx, first.addr)
+	c.checkDeadLetters(ctx, up, first)
 	c.checkMissing(ctx)
 	r.Producers = promises(*r.Cluster, plan, c.emulates())
 }

@@ -7,14 +7,18 @@ import (
 
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // checkDeadLetters reports why the topics in dead-letter= can't take the records that the rules
 // skip. That is a problem if a rule is enforced, and otherwise a warning.
-func (c *checker) checkDeadLetters(ctx context.Context, broker string) {
+func (c *checker) checkDeadLetters(ctx context.Context, up upstream.Config, first *visit) {
 	ctx, cancel := context.WithTimeout(ctx, maxCheckTime)
 	defer cancel()
-	kafka := deadletter.Kafka{Brokers: []string{broker}, Dialer: c.dialer}
+	up.Brokers, up.Log = []string{first.addr}, nil
+	cluster := upstream.NewCluster(up, c.dialer)
+	context.AfterFunc(ctx, func() { cluster.Run(ctx) }) // by then, Run only closes the connections
+	kafka := deadletter.Kafka{Cluster: visitedCluster{cluster, first}}
 	var reported []deadletter.Problem
 	for _, name := range c.plan.deadLetterTopics() {
 		enforced := slices.ContainsFunc(c.plan.Rules, func(r Rule) bool { return r.DeadLetter == name && r.Enforce })
@@ -38,6 +42,14 @@ func (c *checker) checkDeadLetters(ctx context.Context, broker string) {
 		}
 	}
 }
+
+// visitedCluster is a cluster that does not run. So only a visit tells whether its brokers ask for a login that Oncegate lacks.
+type visitedCluster struct {
+	*upstream.Cluster
+	first *visit
+}
+
+func (c visitedCluster) Guarded() bool { return c.first.metadata == nil }
 
 func (p *Plan) deadLetterTopics() (names []string) {
 	for _, r := range p.Rules {

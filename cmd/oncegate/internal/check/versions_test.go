@@ -30,7 +30,8 @@ func TestReportNamesARequestWithoutACommonVersion(t *testing.T) {
 		{tap.Ranges{kmsg.Fetch: {13, 15}}, nil, "Not confirmed", "Fetch in versions 13 to 15"},
 		{tap.Ranges{kmsg.DescribeConfigs: {0, -1}}, nil, "Ready", "does not offer the request DescribeConfigs"},
 		{tap.Ranges{kmsg.ListOffsets: {0, -1}}, enforced, "Not ready", "does not offer the request ListOffsets"},
-		{tap.Ranges{kmsg.Metadata: {12, 12}}, enforced, "Not ready", "Metadata in versions 12 to 12"}, // for dead letters
+		{tap.Ranges{kmsg.Metadata: {12, 12}}, enforced, "Ready", "the dead-letter topic letters"}, // it could be checked
+		{tap.Ranges{kmsg.Produce: {40, 41}}, enforced, "Not ready", "Produce in versions 40 to 41"},
 	} {
 		front := tap.Before(t, brokers[0], tap.EachRequest(func(x *tap.Exchange) {
 			if !x.PassOffering(c.offers) {

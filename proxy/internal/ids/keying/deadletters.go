@@ -176,23 +176,13 @@ func (j *job) deliver(due []keys.Repeat) (err error) {
 	if len(due) == 0 {
 		return nil
 	}
-	kb, timeout := j.kb, j.cfg.GiveUp
+	kb, ctx := j.kb, j.ctx
 	if j.usesAcks0() {
-		timeout = acks0Timeout
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, acks0Timeout)
+		defer cancel()
 	}
-	ctx, cancel := context.WithTimeout(j.ctx, timeout)
-	defer cancel()
-	d := j.cfg.DeadLetters.Post(ctx, deadLetterOf(kb), lettersOf(kb, due))
-	select {
-	case <-d.Done:
-	case <-ctx.Done():
-	}
-	select {
-	case <-d.Done:
-		err = d.Err
-	default:
-		err = ctx.Err()
-	}
+	err = j.cfg.DeadLetters.Write(ctx, deadLetterOf(kb), lettersOf(kb, due))
 	if err == nil || j.ctx.Err() != nil {
 		return err
 	}

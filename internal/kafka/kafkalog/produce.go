@@ -1,0 +1,49 @@
+package kafkalog
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Produce writes batches to partitions of the reader's topic, with acks=all. It returns the error code for each partition that
+// the response has. It is for dead letters; the batches of clients go through proxy/internal/writer.
+func (r *Reader) Produce(ctx context.Context, batches []kmsg.ProduceRequestTopicPartition) (codes map[int32]int16, _ error) {
+	version, err := r.produceVersion(ctx)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := r.Ask(ctx, r.produceRequest(version, batches...))
+	if err != nil {
+		return nil, err
+	}
+	codes = make(map[int32]int16)
+	for _, t := range resp.(*kmsg.ProduceResponse).Topics {
+		for _, p := range t.Partitions {
+			codes[p.Partition] = p.ErrorCode
+		}
+	}
+	return codes, nil
+}
+
+// produceVersion returns the version of Produce for the connection.
+func (r *Reader) produceVersion(ctx context.Context) (int16, error) {
+	const withRecordErrors = 8 // Kafka 2.4
+	if r.Versions.produce == 0 {
+		offered, err := r.Offered(ctx)
+		if err != nil {
+			return 0, err
+		}
+		r.Versions.produce = offered.Nearest(kmsg.Produce, withRecordErrors)
+	}
+	return r.Versions.produce, nil
+}
+
+// produceRequest returns a request that writes some batches.
+func (r *Reader) produceRequest(version int16, batches ...kmsg.ProduceRequestTopicPartition) *kmsg.ProduceRequest {
+	req := kmsg.NewPtrProduceRequest()
+	req.Version, req.Acks, req.TimeoutMillis = version, -1, int32(ReplicasTimeout/time.Millisecond)
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: r.Topic, Partitions: batches}}
+	return req
+}
