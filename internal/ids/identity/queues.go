@@ -19,6 +19,8 @@ type queue struct {
 	turns  chan struct{} // has an element for each running request
 }
 
+func newQueue() *queue { return &queue{turns: make(chan struct{}, maxRequestsPerTopic)} }
+
 func (all queues) isFull(topic string) bool {
 	q := all[topic]
 	return q != nil && q.length >= maxQueued
@@ -28,7 +30,7 @@ func (all queues) isFull(topic string) bool {
 func (all queues) join(topic string) *queue {
 	q := all[topic]
 	if q == nil {
-		q = &queue{turns: make(chan struct{}, maxRequestsPerTopic)}
+		q = newQueue()
 		all[topic] = q
 	}
 	q.length++

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/progress"
 )
 
 // ErrRegistry is wrapped by every error that means that the Schema Registry gave no usable
@@ -26,7 +28,7 @@ type RegistryConfig struct {
 	Token    func() (string, error)
 	TLS      func(host string) (*tls.Config, error)
 	Bypassed func()        // is called once if a server can be reached only without HTTPS_PROXY
-	Timeout  time.Duration // for one schema with its references, at each server; 5 seconds if zero
+	Timeout  time.Duration // for each response of a server; 5 seconds if zero
 }
 
 const (
@@ -51,6 +53,8 @@ type Registry struct {
 	transport  *http.Transport
 	timeout    time.Duration
 	requests   chan struct{}
+	refreshes  *queue          // like a topic, they get only some of the requests, so that a new schema never waits for all
+	answers    progress.Watch  // of all servers
 	largeTurns chan struct{}   // see largeTurn
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
@@ -105,6 +109,7 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 		transport:  newTransport(cfg.TLS, timeout),
 		timeout:    timeout,
 		requests:   make(chan struct{}, maxRequests),
+		refreshes:  newQueue(),
 		largeTurns: make(chan struct{}, 1),
 		impatient:  make(map[string]time.Time),
 		queues:     make(queues),
@@ -116,6 +121,8 @@ func NewRegistry(cfg RegistryConfig) (*Registry, error) {
 		if err != nil {
 			return nil, err
 		}
+		s.timeout = timeout
+		s.allAnswers = &r.answers
 		r.servers = append(r.servers, s)
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
@@ -216,15 +223,15 @@ func (r *Registry) lookUp(id schemaID, mayAsk bool) *entry {
 	return e
 }
 
-// load asks for a schema. It waits for its turn in q, unless that is nil.
+// load asks for a schema. It waits for its turn in q, for as long as the registry answers others.
 func (r *Registry) load(id schemaID, q *queue) (got loaded, err error) {
-	if q != nil {
-		select {
-		case q.turns <- struct{}{}:
-			defer func() { <-q.turns }()
-		case <-time.After(r.timeout):
-			return loaded{}, errQueueFull
-		}
+	queueing, cancel := r.answers.Limit(r.ctx, r.timeout, errQueueFull)
+	defer cancel()
+	select {
+	case q.turns <- struct{}{}:
+		defer func() { <-q.turns }()
+	case <-queueing.Done():
+		return loaded{}, errQueueFull
 	}
 	var asked *server
 	err = r.request(r.ctx, func(ctx context.Context, s *server) (err error) {
@@ -243,7 +250,7 @@ func (r *Registry) load(id schemaID, q *queue) (got loaded, err error) {
 // refresh requests a known schema again. The schema stays unless the registry returns another one,
 // because producers keep using a schema that was deleted.
 func (r *Registry) refresh(e *entry) {
-	got, err := r.load(e.id, nil)
+	got, err := r.load(e.id, r.refreshes)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.until = time.Now().Add(schemaTTL)
@@ -377,8 +384,10 @@ func (r *Registry) prefer(i int) {
 	r.first = i
 }
 
+// requestFrom calls send when it is its turn. It gives up only on a server that is silent. A schema can take a hundred requests,
+// and after a failure all would be sent again.
 func (r *Registry) requestFrom(ctx context.Context, s *server, send func(context.Context, *server) error) error {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	ctx, cancel := s.answers.Limit(ctx, r.timeout, context.DeadlineExceeded)
 	defer cancel()
 	select {
 	case r.requests <- struct{}{}:
@@ -387,6 +396,6 @@ func (r *Registry) requestFrom(ctx context.Context, s *server, send func(context
 		s.noteResult(err)
 		return err
 	case <-ctx.Done():
-		return ctx.Err()
+		return context.Cause(ctx)
 	}
 }

@@ -58,7 +58,7 @@ func (t *largeTurn) takeFor(ctx context.Context, size *schemaSize) error {
 		t.has = true
 		return nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return context.Cause(ctx)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/config/origin"
+	"github.com/oncegate/oncegate/internal/progress"
 )
 
 // server is one server of a registry.
@@ -25,8 +26,11 @@ type server struct {
 	apicurio  string // the URL below which Apicurio has its APIs; empty for other registries
 	client    *http.Client
 	authorize func(*http.Request) error
+	timeout   time.Duration // for one response
 
-	avoidedUntil atomic.Int64 // in Unix nanoseconds; see avoidedFor
+	answers      progress.Watch
+	allAnswers   *progress.Watch // of the whole registry
+	avoidedUntil atomic.Int64    // in Unix nanoseconds; see avoidedFor
 }
 
 // apicurioURL matches the URL of Apicurio's Confluent-compatible API.
@@ -48,6 +52,21 @@ var errTooLong = errors.New("its answer is too long")
 
 // get returns the body of a response. If the status is not a success, the error is a *refusal.
 func (s *server) get(ctx context.Context, address, accept string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	body, err := s.exchange(ctx, address, accept)
+	if errors.Is(err, context.Canceled) && ctx.Err() != nil { // HTTP/2 does not tell that the cause is silence
+		return nil, context.Cause(ctx)
+	}
+	if err == nil || isPermanent(err) { // an error such as 503 brings no queue forward
+		s.answers.Note()
+		s.allAnswers.Note()
+	}
+	return body, err
+}
+
+// exchange is get without a time limit.
+func (s *server) exchange(ctx context.Context, address, accept string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, errors.New("a request has no valid URL") // the error may hold a password
