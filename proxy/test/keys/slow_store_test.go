@@ -1,0 +1,97 @@
+package keys_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/redis"
+)
+
+// behind is Sharing for a limited store. Its timeout is the usual one.
+func behind(t *testing.T, way *redis.Limited) func(*proxy.Config) {
+	return func(c *proxy.Config) {
+		ByHeader(c)
+		store, err := keystore.Open(keystore.Config{Addresses: []string{way.Addr}, Window: c.Keys.Window, Bytes: 16 << 20, Log: zap.NewNop()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Keys.Store = store
+	}
+}
+
+// backlogOf returns a batch with ids that no other partition has.
+func backlogOf(partition int32, count int) Batch {
+	ids := make([]string, count)
+	for n := range ids {
+		ids[n] = fmt.Sprint(partition, "-", n)
+	}
+	return messages(partition, "", strings.Join(ids, " "))
+}
+
+// Each pod's batch alone takes the store longer than its timeout.
+func TestABacklogDrainsBeforeASlowStore(t *testing.T) {
+	t.Parallel()
+	const count = 5000
+	broker, way := NewBroker(t), redis.Limit(t, redis.Start(t).Addr, 2000)
+	left := map[*Rig]Batch{
+		podOn(t, broker, behind(t, way), Patient): backlogOf(0, count),
+		podOn(t, broker, behind(t, way), Patient): backlogOf(1, count),
+	}
+	Eventually(t, "all are acknowledged", func() bool {
+		clients, requests := make(map[*Rig]*Client), make(map[*Rig]int32)
+		for pod, b := range left {
+			clients[pod] = pod.Dial(t)
+			requests[pod] = clients[pod].Send(ProduceRequest(9, -1, b))
+		}
+		for pod, b := range left {
+			if AnswersOf(clients[pod].Receive(ProduceRequest(9, -1), requests[pod]))[0].Code == 0 {
+				Expect(t, "records", pod.Direct(t).End(b.Partition), count)
+				delete(left, pod)
+			}
+			clients[pod].Conn.Close()
+		}
+		return len(left) == 0
+	})
+	way.SetRate(1e9)
+}
+
+// Its retry would have to claim all ids again, and would be given up, too.
+func TestASlowClaimOutlastsItsClient(t *testing.T) {
+	t.Parallel()
+	const count = 5000
+	way := redis.Limit(t, redis.Start(t).Addr, 1000)
+	r := NewRig(t, Sharing(t, &redis.Server{Addr: way.Addr}), func(c *proxy.Config) { c.GiveUp = 2 * time.Second })
+	c := r.Dial(t)
+	c.Send(ProduceRequest(9, -1, backlogOf(0, count)))
+	Eventually(t, "the claim has begun", func() bool { return way.Commands.Load() > 200 })
+	c.Conn.Close()
+	direct := r.Direct(t)
+	Eventually(t, "the batch is stored", func() bool { return direct.End(0) == count })
+	way.SetRate(1e9)
+}
+
+// The store needs longer for the reader's ids than a reader may stand still.
+func TestASlowStoreGetsOneReader(t *testing.T) {
+	t.Parallel()
+	const count, partitions = 1000, 4
+	before, way := NewRig(t), redis.Limit(t, redis.Start(t).Addr, 600)
+	for partition := range int32(partitions) {
+		stored(t, before, backlogOf(partition, count))
+	}
+	fetches := countFetches(before.Broker)
+	var pods []*Rig
+	for range 2 {
+		pods = append(pods, podOn(t, before.Broker, Sharing(t, &redis.Server{Addr: way.Addr}), filling))
+	}
+	for _, pod := range pods {
+		awaitWhole(t, pod)
+	}
+	Expect(t, "fetches", fetches.Load(), partitions)
+}
