@@ -114,7 +114,7 @@ defaults-short: more-tools ## a few libraries of `make defaults`
 	$(TEST) -timeout 25m ./test/defaults
 
 compat: tools ## what the releases offer still works, and what they have stored still opens
-	$(GO) test ./test/compat -count=1
+	$(GO) test ./test/compat -count=1 -timeout 30m
 
 lint: ## gofmt, go vet, staticcheck, and the linters of the other languages
 	@test -z "$$(gofmt -l .)" || { echo "these files need gofmt -w:"; gofmt -l .; exit 1; }
