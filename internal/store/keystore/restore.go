@@ -208,6 +208,7 @@ func (s *backend) layoutOf(ctx context.Context, conn *redis.Conn) (string, error
 	if _, isCluster := s.client().(*redis.ClusterClient); !isCluster {
 		return "", nil
 	}
+	//lint:ignore SA1019 nodeIDs needs this command already, so each supported cluster has it
 	ranges, err := conn.ClusterSlots(ctx).Result()
 	if err != nil { // an unknown layout is like no other
 		return time.Now().String(), ignoreIf(err, isAnswer(err))
