@@ -5,32 +5,58 @@ import (
 	"time"
 )
 
-// Waiting measures the time in which anybody waits for something. The zero value is ready for use.
+// Waiting measures waits for something, in periods that end with Take. The zero value is ready for use.
 type Waiting struct {
-	mu      sync.Mutex
-	waiters int
-	total   time.Duration // up to since
-	since   time.Time
+	mu         sync.Mutex
+	period     uint64
+	waiters    int
+	old        int           // those of them that have begun in an earlier period
+	total      time.Duration // up to since
+	since      time.Time
+	wasTooLong bool
 }
 
-// Add changes the number of those who wait.
-func (w *Waiting) Add(waiters int) {
+// Begin records a wait, which lasts until end is called.
+func (w *Waiting) Begin() (end func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.advance()
+	w.waiters++
+	period := w.period
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.advance()
+		w.waiters--
+		if period != w.period {
+			w.old--
+		}
+	}
+}
+
+// NoteTooLong records that a wait was given up.
+func (w *Waiting) NoteTooLong() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.wasTooLong = true
+}
+
+func (w *Waiting) advance() {
 	now := time.Now()
 	if w.waiters > 0 {
 		w.total += now.Sub(w.since)
 	}
-	w.waiters += waiters
 	w.since = now
 }
 
-// Take returns the time since its last call in which anybody has waited.
-func (w *Waiting) Take() time.Duration {
-	w.Add(0)
+// Take ends a period. It returns for how long anybody has waited in it, and whether one wait has lasted through all of it, or
+// was given up.
+func (w *Waiting) Take() (total time.Duration, isAnyLong bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	total := w.total
-	w.total = 0
-	return total
+	w.advance()
+	total, isAnyLong = w.total, w.old > 0 || w.wasTooLong
+	w.total, w.old, w.wasTooLong = 0, w.waiters, false
+	w.period++
+	return total, isAnyLong
 }

@@ -101,7 +101,7 @@ var (
 	})
 	FillingBehind = aboutIDs.declare(Kind{
 		Text:         "the reading of a topic's ids is more than 20 seconds behind, so a repeat is stored again if its original went past Oncegate, or if the store loses its id",
-		Remedy:       "raise the read quota (consumer_byte_rate) of Oncegate's user above the topic's rate, or give Oncegate and the store more CPU",
+		Remedy:       "after a backlog, this ends by itself; if it lasts, give the store and Oncegate more CPU, or raise the read quota (consumer_byte_rate) of Oncegate's user above the topic's rate",
 		Level:        NotProtected,
 		Ends:         CauseIsGone,
 		NeedsEnforce: true,

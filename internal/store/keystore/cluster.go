@@ -87,6 +87,9 @@ func (s *backend) checkMasters(ctx context.Context, cluster *redis.ClusterClient
 		return err
 	}
 	return cluster.ForEachMaster(ctx, func(ctx context.Context, master *redis.Client) error {
+		if !hasSlots(ctx, cluster, master) { // after a failover, the former master stays listed while it is away
+			return nil
+		}
 		masterIDs, err := nodeIDs(ctx, master)
 		if err != nil {
 			return fmt.Errorf("%s: %w", master.Options().Addr, err)
@@ -98,6 +101,18 @@ func (s *backend) checkMasters(ctx context.Context, cluster *redis.ClusterClient
 		}
 		return fmt.Errorf("%s is a node of another cluster", master.Options().Addr)
 	})
+}
+
+// hasSlots reports whether any id would be sent to a master. The names that it tries cover all hash slots.
+func hasSlots(ctx context.Context, cluster *redis.ClusterClient, master *redis.Client) bool {
+	// The slot is a CRC-16 of the name, which is different for each name of two bytes.
+	for n := range 1 << 16 {
+		owner, err := cluster.MasterForKey(ctx, string([]byte{byte(n >> 8), byte(n)}))
+		if err != nil || owner == master {
+			return true
+		}
+	}
+	return false
 }
 
 // nodeIDs returns the ids of the nodes that have hash slots in a server's cluster.

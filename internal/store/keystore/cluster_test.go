@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/tier"
 )
 
 // While a hash slot moves, claims for it need ASKING. The probe says so beforehand, and the log names the right.
@@ -44,4 +45,18 @@ func TestHashSlotMoves(t *testing.T) {
 	if doubts, err := probe(t, from.Addr); err != nil || strings.Contains(doubts, "ASKING") {
 		t.Errorf("with the right, the probe says %q, %v", doubts, err)
 	}
+}
+
+// A replica has taken over, and its former master is still away.
+func TestOneAddressIsEnoughAfterAFailover_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	if redis.Chosen() == redis.Kvrocks {
+		t.Skip("a cluster of Kvrocks has no failover of its own")
+	}
+	t.Parallel()
+	c := redis.StartCluster(t)
+	c.Masters[0].Kill()
+	c.Replicas[0].Ask("cluster", "failover", "takeover") // it may have done so already
+	c.Replicas[0].AwaitMaster(t)
+	open(t, nil, c.Masters[1].Addr).insist(t, 1, "abcdefghijklmnopqrstuvwxyz")
 }

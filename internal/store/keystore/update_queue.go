@@ -21,6 +21,7 @@ const maxPendingUpdates = 10_000
 func (s *backend) addUpdate(all update) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	all.queuedAt = time.Now()
 	for some := range all.pieces() {
 		if len(s.pendingUpdates) < maxPendingUpdates {
 			s.pendingUpdates = append(s.pendingUpdates, some)
@@ -76,6 +77,10 @@ const fewUpdates, manyUpdates = 128, 32 << 10
 func (s *backend) updatesCanWait() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// An id that stays pending for long costs filling a script.
+	if len(s.pendingUpdates) > 0 && time.Since(s.pendingUpdates[0].queuedAt) > s.timeout()/2 {
+		return false
+	}
 	size := 0
 	for _, u := range s.pendingUpdates {
 		size += len(u.names)

@@ -24,6 +24,7 @@ type update struct {
 	exact  bool      // their values may also be those of pendingAs
 	// Until this time, the new values are set without checking the old ones (see Settle).
 	uncheckedUntil time.Time
+	queuedAt       time.Time
 
 	marks []replay.Change // if there are any, it changes the marks with these names instead; see marks.go
 }

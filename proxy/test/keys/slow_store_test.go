@@ -1,13 +1,16 @@
 package keys_test
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
@@ -94,4 +97,60 @@ func TestASlowStoreGetsOneReader(t *testing.T) {
 		awaitWhole(t, pod)
 	}
 	Expect(t, "fetches", fetches.Load(), partitions)
+}
+
+// The client times out twice, while the store still works on its first attempt.
+func TestRetriesGiveASlowStoreNoMoreWork(t *testing.T) {
+	t.Parallel()
+	const count = 3000
+	server := redis.Start(t)
+	var claims atomic.Int64
+	counting, err := redis.Relay(server.Addr, func(p redis.Piece) { claims.Add(int64(bytes.Count(p.Bytes, []byte("nx\r\n$3\r\nget")))) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { counting.Close() })
+	way := redis.Limit(t, counting.Addr().String(), 1000)
+	r := NewRig(t, Sharing(t, &redis.Server{Addr: way.Addr}), Patient)
+	b := backlogOf(0, count)
+	for attempt := range int64(2) {
+		c := r.Dial(t)
+		c.Send(ProduceRequest(9, -1, b))
+		Eventually(t, "the claim goes on", func() bool { return claims.Load() > 500*(attempt+1) })
+		c.Conn.Close()
+	}
+	Expect(t, "code", r.Insist(t, b).Code, 0)
+	Expect(t, "records", r.Direct(t).End(0), count)
+	if n := claims.Load(); n > count {
+		t.Errorf("%d ids were claimed %d times", count, n)
+	}
+	way.SetRate(1e9)
+}
+
+// Three batches queue behind a long claim. One client has two of them, and gives up on the first. The other client never gives up.
+func TestAClientThatHasTimedOutIsAnsweredInTime(t *testing.T) {
+	t.Parallel()
+	way := redis.Limit(t, redis.Start(t).Addr, 100)
+	r := NewRig(t, Sharing(t, &redis.Server{Addr: way.Addr}), Patient, func(c *proxy.Config) { c.Keys.Forward = true })
+	send := func(name string, b Batch) (c *Client, code func() int16) {
+		c, request := r.DialAs(t, r.Addr().String(), name), ProduceRequest(9, -1, b)
+		request.TimeoutMillis = 6000
+		id := c.Send(request)
+		time.Sleep(time.Second) // so that they queue in this order, and for long enough
+		return c, func() int16 { return AnswersOf(c.Receive(request, id))[0].Code }
+	}
+	send("first", backlogOf(0, 20_000))
+	Eventually(t, "the claim has begun", func() bool { return way.Commands.Load() > 200 })
+	gone, _ := send("hasty", backlogOf(1, 600))
+	_, patient := send("patient", backlogOf(2, 20_000))
+	Eventually(t, "it is read", func() bool { return r.InFlight() == 3 })
+	_, hasty := send("hasty", backlogOf(3, 600))
+	gone.Conn.Close()
+	time.Sleep(3 * time.Second)
+	way.SetRate(1e9)
+	Expect(t, "the hasty client", hasty(), wire.RequestTimedOut)
+	Expect(t, "the patient client", patient(), 0)
+	Expect(t, "records", r.Direct(t).Ends(4)[1:], []int64{0, 20_000, 0})
+	_, retry := send("hasty", backlogOf(3, 600))
+	Expect(t, "its retry", retry(), 0)
 }

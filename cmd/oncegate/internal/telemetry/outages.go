@@ -123,13 +123,15 @@ func (s *status) watchAnswers() {
 	// Writes that are held for their topic's ids don't wait for Kafka.
 	isHeld := slices.ContainsFunc(s.proxy.RuleStates(), func(r proxy.RuleState) bool { return r.Reading.Holds })
 	isWaiting := s.proxy.InFlight() > 0 && !isHeld
-	switch forStore := s.proxy.Stats().Messages.ForStore.Take(); {
-	case answered || !s.wasWaiting || !isWaiting:
-		s.stalled.Store(nil)
-	case forStore > sampleEach/4:
+	isStalled := s.wasWaiting && isWaiting && !answered
+	forStore, isAnyLong := s.proxy.Stats().Messages.ForStore.Take()
+	switch {
+	case isAnyLong, isStalled && forStore > sampleEach/4: // single messages pass a backlog, so their answers prove nothing
 		s.stalled.Store(notice.StoreIsSlow)
-	default:
+	case isStalled:
 		s.stalled.Store(notice.WritesStalled)
+	default:
+		s.stalled.Store(nil)
 	}
 	s.wasWaiting = isWaiting
 }

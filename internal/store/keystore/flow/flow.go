@@ -12,7 +12,10 @@ const (
 	most = 16 << 10
 	// least is added to each estimate. That counts more for a small one, so the processes end with equal shares.
 	least = 32
-	// MaxPipelines is how many pipelines run at once. Each takes a connection.
+	// Each running pipeline takes a connection. Opening many at once is a burden for a slow store, above all with TLS. So more
+	// than fewPipelines run only while it answers quickly.
+	fewPipelines = 6
+	// MaxPipelines is how many run then.
 	MaxPipelines = 32
 )
 
@@ -21,6 +24,7 @@ type Limit struct {
 	Aim int64 // how long a portion should take
 
 	estimate  int // how many commands the store answers within Aim; 0 if that is not known
+	extra     int // how many pipelines may run beyond fewPipelines
 	pipelines int // that are running
 	commands  int // their sizes together
 }
@@ -34,7 +38,7 @@ func (l *Limit) limit() int {
 
 // Enter reports whether a pipeline of at least one command may begin. If so, Leave must follow.
 func (l *Limit) Enter(size int) bool {
-	if l.pipelines == MaxPipelines || l.pipelines > 0 && l.commands+size > l.limit() {
+	if l.pipelines >= fewPipelines+l.extra || l.pipelines > 0 && l.commands+size > l.limit() {
 		return false
 	}
 	l.pipelines++
@@ -56,11 +60,14 @@ func (l *Limit) Answered(size, sent int, took int64) {
 	inFlight := int64(sent) * int64(l.commands) / int64(size)
 	estimate := int(min(most, least+inFlight*l.Aim/max(1, took)))
 	if took > l.Aim {
-		l.estimate = estimate
-	} else { // a small portion mostly measures the distance, so it lowers nothing
-		l.estimate = max(l.limit(), estimate)
+		l.estimate, l.extra = estimate, l.extra/2
+		return
+	}
+	l.estimate = max(l.limit(), estimate) // a small portion mostly measures the distance, so it lowers nothing
+	if l.pipelines >= fewPipelines+l.extra && took < l.Aim/4 {
+		l.extra = min(l.extra+1, MaxPipelines-fewPipelines)
 	}
 }
 
 // Failed records that the store is down. When it returns, all processes will come with a backlog.
-func (l *Limit) Failed() { l.estimate = min(l.limit(), first) }
+func (l *Limit) Failed() { l.estimate, l.extra = min(l.limit(), first), 0 }

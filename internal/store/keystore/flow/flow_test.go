@@ -14,6 +14,12 @@ func TestWhoMayBegin(t *testing.T) {
 	for l.Enter(1) {
 		running++
 	}
+	if running != fewPipelines {
+		t.Errorf("%d short pipelines run at first", running)
+	}
+	for l.Answered(1, 1, aim/100); l.Enter(1); l.Answered(1, 1, aim/100) {
+		running++
+	}
 	if running != MaxPipelines {
 		t.Errorf("%d short pipelines run at once", running)
 	}

@@ -36,7 +36,9 @@ type job struct {
 	slots      []keys.Slot // those that it has reserved
 	hasNewSlot bool        // nothing is claimed for the last of them yet
 
-	waitsSince time.Time // when it first waited for its topic's ids
+	waitsSince time.Time     // when it first waited for its topic's ids
+	queued     time.Duration // how long it has queued for the shared store
+	attempt    *attempt      // nil unless others may wait for it
 
 	isInTurn bool         // it has a verdict whose end the store has not heard of
 	outcome  turn.Outcome // of the current turn
@@ -197,6 +199,7 @@ func (j *job) end(err error) {
 		j.releaseSlots()
 		j.noticeStoredAgain(j.kb, j.kb.Raced)
 	}
+	j.endAttempt()
 	close(j.done)
 	failure := j.failureFor(err)
 	if j.room != nil {

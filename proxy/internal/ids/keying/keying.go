@@ -47,6 +47,8 @@ type Config struct {
 	comparisons         sync.Map      // a *comparedSoFar for each comparison
 	acknowledgedBatches stats.Counted // of idempotent producers; see noteSequences
 	history             ruleHistory
+	timedOut            timedOutClients
+	attempts            attempts
 }
 
 // Receipts recognises the retries of values that have no id. Package stamping implements it.

@@ -27,10 +27,11 @@ func (s *Step) lookUp(jobs ...*job) error {
 		batches[n] = j.kb
 	}
 	defer s.awaitStore()()
-	unchecked, err := s.store.Prepare(s.client.Ctx, batches, func() {})
+	unchecked, err := s.store.Prepare(s.storeContext(jobs), batches, func() {})
 	s.claimFailed.Store(err != nil)
 	s.cfg.Stats.KeysUnchecked.Add(uint64(unchecked))
 	for _, j := range jobs {
+		j.noteClaimed()
 		if unchecked > 0 {
 			s.report.noticeRule(j.kb.Topic, notice.StoreWasDown)
 		}
@@ -47,8 +48,7 @@ func (s *Step) awaitStore() (done func()) {
 	if !s.store.IsShared() {
 		return func() {}
 	}
-	s.client.NoteStoreWait(1)
-	return func() { s.client.NoteStoreWait(-1) }
+	return s.client.BeginStoreWait()
 }
 
 // reserveSlot sets the batch's NewSlot: the one that the client's stamp names, or one of the writer's.

@@ -23,7 +23,7 @@ import (
 // prepare does for all jobs of a round what their first turns would do one by one. A job repeats what has failed here.
 func (s *Step) prepare(jobs []*job) {
 	s.learnLogEnds(jobs)
-	jobs = slices.DeleteFunc(slices.Clone(jobs), (*job).mustWait)
+	jobs = slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return j.mustWait() || j.beginAttempt() != nil })
 	if len(jobs) > 1 {
 		_ = s.lookUp(jobs...)
 	}
@@ -97,6 +97,9 @@ func (j *job) propose() {
 func (j *job) decide() error {
 	kb := j.kb
 	for !kb.LookedUp {
+		if err := j.awaitAttempts(); err != nil {
+			return err
+		}
 		if err := j.awaitIDs(); err != nil {
 			return err
 		}

@@ -97,7 +97,7 @@ type Client struct {
 	// GaveUp is set once a late response has come after the client had disconnected; see counts.Abandoned.
 	GaveUp   atomic.Bool
 	identity atomic.Pointer[identity]
-	forStore atomic.Int32 // see NoteStoreWait
+	forStore atomic.Int32 // see BeginStoreWait
 }
 
 // identity holds the client id, and what is derived from it.
@@ -156,10 +156,14 @@ func (c *Client) NoteUnanswered(topic string, partition int32, attempt time.Dura
 	c.Counts().Failures.Fail(to, counts.Failure{Code: wire.NetworkException, Last: time.Now(), Attempt: attempt})
 }
 
-// NoteStoreWait is called with 1 before a write waits for the shared store, and with −1 afterwards. Kafka is not to blame for that time.
-func (c *Client) NoteStoreWait(change int) {
-	c.forStore.Add(int32(change))
-	c.Counts().ForStore.Add(change)
+// BeginStoreWait records that a write waits for the shared store, until end is called. Kafka is not to blame for that time.
+func (c *Client) BeginStoreWait() (end func()) {
+	c.forStore.Add(1)
+	endCount := c.Counts().ForStore.Begin()
+	return func() {
+		c.forStore.Add(-1)
+		endCount()
+	}
 }
 
 // WaitsForStore reports whether a write waits for the shared store. That ends by itself if the store is silent.
