@@ -41,7 +41,7 @@ type Finder struct {
 type shared struct {
 	cache      cache
 	partitions sync.Map // a *partition for each partitionName
-	atLeaders  sync.Map // places for each address
+	atLeaders  sync.Map // a *queue for each address
 }
 
 type partitionName struct {

@@ -70,39 +70,48 @@ func (s *search) try(ctx context.Context, patience *plan.Patience) {
 		s.left = nil
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(limit)*time.Millisecond)
-	defer cancel()
-	switch err := s.fetch(ctx); {
+	deadline := began.Add(time.Duration(limit) * time.Millisecond)
+	excused, err := s.fetch(ctx, deadline)
+	switch {
 	case errors.Is(err, sarama.ErrTopicAuthorizationFailed): // waiting is no use, and the broker logs each refusal
 		patience.End(limit, 0, time.Now().UnixMilli())
 		return
 	case err != nil:
 		s.leader, s.hasFailed = "", true
 		select {
-		case <-time.After(retryPause):
+		case <-time.After(min(retryPause, time.Until(deadline)+excused)):
 		case <-ctx.Done():
 		}
 	}
-	patience.End(time.Since(began).Milliseconds(), before-len(s.left), time.Now().UnixMilli())
+	patience.End((time.Since(began) - excused).Milliseconds(), before-len(s.left), time.Now().UnixMilli())
 }
 
-// fetch settles at least the first original, unless it fails.
-func (s *search) fetch(ctx context.Context) error {
+// fetch settles at least the first original, unless it fails. For excused, see queue.await.
+func (s *search) fetch(ctx context.Context, deadline time.Time) (excused time.Duration, err error) {
 	brokers := s.finder.Cluster.Leaders()
-	if err := s.findLeader(ctx, brokers); err != nil {
-		return err
+	finding, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	if err := s.findLeader(finding, brokers); err != nil {
+		return 0, err
 	}
 	// Each leader has its own places, so one that hangs delays no other.
-	known, _ := s.atLeaders.LoadOrStore(s.leader, make(places, placesAtLeader))
-	atLeader := known.(places)
-	if err := atLeader.enter(ctx); err != nil {
-		return err
+	known, _ := s.atLeaders.LoadOrStore(s.leader, &queue{places: make(places, placesAtLeader)})
+	atLeader := known.(*queue)
+	excused, err = atLeader.await(ctx, deadline)
+	if err != nil {
+		return excused, err
 	}
 	defer atLeader.leave()
-	return kafkalog.RunAt(ctx, s.finder.Client, brokers, s.id.Topic, s.leader, func(log *kafkalog.Reader) error {
+	ctx, cancel = context.WithDeadline(ctx, deadline.Add(excused))
+	defer cancel()
+	err = kafkalog.RunAt(ctx, s.finder.Client, brokers, s.id.Topic, s.leader, func(log *kafkalog.Reader) error {
 		log.Index = s.index
 		return s.read(ctx, log)
 	})
+	if err == nil {
+		atLeader.answeredAt.Store(time.Now().UnixMilli())
+	}
+	return excused, err
 }
 
 // findLeader asks the brokers only if the leader is not known, or has failed.

@@ -1,8 +1,10 @@
 package keys_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -20,6 +22,7 @@ import (
 	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 const amountAndTime = "json:amount+json:at"
@@ -190,5 +193,44 @@ func TestOriginalsOfAShuffledReplayAreReadOnce_Slow(t *testing.T) {
 		Expect(t, "a warning", warnsOfUncompared(r.Rig), false)
 		Expect(t, "few bytes", r.bytes.Load() < 2*logBytes, true)
 		Expect(t, "few fetches", r.fetches.Load() < int64(c.count/2), true)
+	}
+}
+
+// One write needs originals from many more partitions than their leader has places.
+func TestOriginalsOfManyPartitionsWaitWhileTheLeaderAnswers(t *testing.T) {
+	t.Parallel()
+	const partitions, count = 120, 120
+	for fetchTime, conflicts := range map[time.Duration]uint64{200 * time.Millisecond: count, time.Minute: 0} {
+		t.Run(fetchTime.String(), func(t *testing.T) {
+			InBubble(t, func(t *testing.T, b *Bubble) {
+				broker := b.NewBroker()
+				addr := b.ListenBefore(broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+					answer := x.Forward()
+					if x.Key == kmsg.Fetch {
+						select {
+						case <-time.After(fetchTime):
+						case <-t.Context().Done():
+						}
+					}
+					x.Answer(answer)
+				}))
+				up := upstream.Config{Brokers: broker.ListenAddrs(), Network: func(context.Context, string) (net.Conn, error) { return b.Dial(addr) }}
+				r := StartRig(t, up, broker, Ruled(keyed.Rule{Parts: "json:id", Compare: amountAndTime}), func(c *proxy.Config) { c.Network = b.Listen })
+				r.Direct(t).Ask(&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: Topic, Count: partitions}}})
+				client := r.Dial(t)
+				var ids []int
+				for id := range count {
+					ids = append(ids, id)
+					req := requestFor(paymentsOf([]int{id}, func(int) int { return 1 }))
+					req.Topics[0].Partitions[0].Partition = int32(id % partitions)
+					Expect(t, "code", client.Produce(req)[0].Code, 0)
+				}
+				setRule(r, keyed.Rule{Compare: "json:amount"})
+				began := time.Now() // by the bubble's clock
+				client.Ask(requestFor(paymentsOf(ids, func(int) int { return 2 })))
+				Expect(t, "conflicts", tallyOf(r).Conflicts, conflicts)
+				Expect(t, "a long wait in vain", conflicts == 0 && time.Since(began) > 6*time.Second, false)
+			})
+		})
 	}
 }

@@ -35,3 +35,7 @@ func (p *Patience) End(took int64, settled int, now int64) {
 	}
 	p.used, p.endAt = min(max(0, p.used+took), MaxWait), now
 }
+
+// Excused returns how much of a wait for a place at a leader uses no patience. Up to its last answer, the leader was only busy
+// with other partitions. Since then it may hang, and all who wait must give up together, not one after the other.
+func Excused(queuedAt, answeredAt int64) int64 { return max(0, answeredAt-queuedAt) }
