@@ -28,15 +28,18 @@ type pageName struct {
 type page [pageLen]cell
 
 type cell struct {
-	check uint32 // 0 if the cell is empty
+	check uint32 // checkOf, and maybe unusedBit; 0 if the cell is empty
 	sum   uint16
 	fine  keys.Fine
 }
 
-// checkOf tells ids apart. An entry's offset may hold another id, as in a log that has gone back.
-func checkOf(mark uint64) uint32 { return uint32(mark) | 1 }
+// unusedBit marks a record that was read ahead, until a write wants it.
+const unusedBit = 2
 
-func (c *cache) put(scope uint64, all []Original) {
+// checkOf tells ids apart. An entry's offset may hold another id, as in a log that has gone back.
+func checkOf(mark uint64) uint32 { return uint32(mark)&^unusedBit | 1 }
+
+func (c *cache) put(scope uint64, all []Original, isAhead bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, o := range all {
@@ -46,20 +49,34 @@ func (c *cache) put(scope uint64, all []Original) {
 			p = new(page)
 			c.pages.Put(name, p)
 		}
-		p[uint64(o.Offset)%pageLen] = cell{checkOf(o.Mark), o.Sum, o.Fine}
+		at, check := &p[uint64(o.Offset)%pageLen], checkOf(o.Mark)
+		if isAhead && at.check != check {
+			check |= unusedBit
+		}
+		*at = cell{check, o.Sum, o.Fine}
 	}
 }
 
-// fill gives an original its digests, and reports whether it has them now.
-func (c *cache) fill(scope uint64, o *Original) bool {
+// has reports whether the record at an offset is cached.
+func (c *cache) has(scope uint64, partition int32, offset int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p, isKnown := c.pages.Get(pageName{scope, partition, offset / pageLen})
+	return isKnown && p[uint64(offset)%pageLen].check != 0
+}
+
+// fill gives an original its digests, if they are cached. It reports whether that is the first use of a record that was read ahead.
+func (c *cache) fill(scope uint64, o *Original) (wasUnused bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p, isKnown := c.pages.Get(pageName{scope, o.Partition, o.Offset / pageLen})
 	if !isKnown {
-		return o.IsFound
+		return false
 	}
-	if known := p[o.Offset%pageLen]; known.check == checkOf(o.Mark) {
+	if known := &p[o.Offset%pageLen]; known.check&^unusedBit == checkOf(o.Mark) {
+		wasUnused = known.check&unusedBit != 0
+		known.check &^= unusedBit
 		o.Sum, o.Fine, o.IsFound = known.sum, known.fine, true
 	}
-	return o.IsFound
+	return wasUnused
 }

@@ -51,8 +51,9 @@ type partitionName struct {
 
 // partition has one Fetch at a time, so that no batch is read for two writes at once.
 type partition struct {
-	turn     places // it guards the patience
+	turn     places // it guards the other fields
 	patience plan.Patience
+	ahead    plan.Ahead
 }
 
 // places limits how many do something at once.
@@ -75,7 +76,7 @@ func (f *Finder) Find(ctx context.Context, id *records.Identity, all []Original)
 	scope := xxhash.Sum64String(fmt.Sprintf("%q %t %s", id.Scope, id.Exact, id.Compare))
 	byPartition := make(map[int32][]*Original)
 	for i := range all {
-		if o := &all[i]; o.Offset >= 0 && !common.cache.fill(scope, o) {
+		if o := &all[i]; o.Offset >= 0 {
 			byPartition[o.Partition] = append(byPartition[o.Partition], o)
 		}
 	}
@@ -83,7 +84,11 @@ func (f *Finder) Find(ctx context.Context, id *records.Identity, all []Original)
 	for _, index := range slices.Sorted(maps.Keys(byPartition)) {
 		s := &search{shared: common, finder: f, id: id, scope: scope, index: index, left: byPartition[index]}
 		sorting.Sort(s.left, func(a, b *Original) int { return cmp.Compare(a.Offset, b.Offset) })
-		running.Go(func() { s.run(ctx) })
+		s.demand = plan.Demand{Count: len(s.left), Within: plan.Range{From: s.left[0].Offset, End: s.left[len(s.left)-1].Offset + 1}}
+		s.left = slices.DeleteFunc(s.left, s.fill)
+		if len(s.left) > 0 {
+			running.Go(func() { s.run(ctx) })
+		}
 	}
 	running.Wait()
 }

@@ -33,6 +33,10 @@ type search struct {
 	left   []*Original // by their offsets
 	sizer  plan.Sizer
 
+	ahead  *plan.Ahead // the partition's
+	demand plan.Demand
+	used   int // records that were read ahead, of whose use ahead does not know yet
+
 	leader    string // its address; "" if it has to be found
 	hasFailed bool   // a try has
 }
@@ -42,14 +46,23 @@ func (s *search) run(ctx context.Context) {
 	s.sizer.MaxGap = maxGap
 	known, _ := s.partitions.LoadOrStore(partitionName{s.id.Topic, s.index}, &partition{turn: make(places, 1)})
 	p := known.(*partition)
+	s.ahead = &p.ahead
 	for len(s.left) > 0 && ctx.Err() == nil && p.turn.enter(ctx) == nil {
 		// Another write may have read some of them meanwhile.
-		s.dropWhile(func(o *Original) bool { return s.cache.fill(s.scope, o) })
+		s.dropWhile(s.fill)
 		if len(s.left) > 0 {
 			s.try(ctx, &p.patience)
 		}
 		p.turn.leave()
 	}
+}
+
+// fill gives an original its digests from the cache, and reports whether it has them now.
+func (s *search) fill(o *Original) bool {
+	if wasUnused := s.cache.fill(s.scope, o); wasUnused {
+		s.used++
+	}
+	return o.IsFound
 }
 
 // dropWhile ends the search for the first originals, and returns them.
@@ -86,7 +99,7 @@ func (s *search) try(ctx context.Context, patience *plan.Patience) {
 	patience.End((time.Since(began) - excused).Milliseconds(), before-len(s.left), time.Now().UnixMilli())
 }
 
-// fetch settles at least the first original, unless it fails. For excused, see queue.await.
+// fetch reads at or just before the first original. For excused, see queue.await.
 func (s *search) fetch(ctx context.Context, deadline time.Time) (excused time.Duration, err error) {
 	brokers := s.finder.Cluster.Leaders()
 	finding, cancel := context.WithDeadline(ctx, deadline)
@@ -133,10 +146,11 @@ func (s *search) findLeader(ctx context.Context, brokers kafkalog.Brokers) error
 
 // read is fetch at the leader.
 func (s *search) read(ctx context.Context, log *kafkalog.Reader) error {
+	read := s.planRead()
 	var failure error
-	next, err := Fetch(ctx, log, &s.sizer, s.left[0].Offset, s.sizer.Size(s.offsets), func(h *wire.BatchHeader, batch []byte) {
+	next, err := Fetch(ctx, log, &s.sizer, read.From, read.Size, func(h *wire.BatchHeader, batch []byte) {
 		if failure == nil {
-			failure = s.takeBatch(ctx, h, batch)
+			failure = s.takeBatch(ctx, h, batch, read.Needed)
 		}
 	})
 	switch {
@@ -149,28 +163,44 @@ func (s *search) read(ctx context.Context, log *kafkalog.Reader) error {
 		return err
 	}
 	s.dropWhile(func(o *Original) bool { return o.Offset < next })
+	s.demand.Within.From = max(s.demand.Within.From, next)
 	return nil
+}
+
+// planRead plans the Fetch for the first original that is left.
+func (s *search) planRead() plan.Read {
+	first, size := s.left[0].Offset, s.sizer.Size(s.offsets)
+	s.ahead.NoteUsed(s.used)
+	s.used = 0
+	if s.hasFailed { // the cause may be a record that nobody wants, such as one whose schema can't be had
+		s.demand.Count = 0
+	}
+	read := s.ahead.Widen(first, size, &s.sizer, s.demand, func(offset int64) bool { return s.cache.has(s.scope, s.index, offset) })
+	// A Fetch that begins earlier may end before the original. The next one then begins at it.
+	s.demand.Within.From = first
+	return read
 }
 
 // offsets yields those of the originals that still need a Fetch.
 func (s *search) offsets(yield func(int64) bool) {
 	for _, o := range s.left {
-		if s.cache.fill(s.scope, o) || !yield(o.Offset) {
+		if s.fill(o) || !yield(o.Offset) {
 			return
 		}
 	}
 }
 
 // takeBatch settles the originals up to the end of a stored batch. Its error is that of the Schema Registry.
-func (s *search) takeBatch(ctx context.Context, h *wire.BatchHeader, batch []byte) error {
+func (s *search) takeBatch(ctx context.Context, h *wire.BatchHeader, batch []byte, needed plan.Range) error {
 	stored, err := s.digest(ctx, h, batch)
 	if err != nil {
 		return err
 	}
-	s.cache.put(s.scope, stored)
+	end := h.BaseOffset + int64(h.LastOffsetDelta) + 1
+	s.cache.put(s.scope, stored, !needed.Overlaps(plan.Range{From: h.BaseOffset, End: end}))
 	var byMark map[uint64]Original
-	for _, o := range s.dropWhile(func(o *Original) bool { return o.Offset <= h.BaseOffset+int64(h.LastOffsetDelta) }) {
-		if s.cache.fill(s.scope, o) || o.Offset < h.BaseOffset {
+	for _, o := range s.dropWhile(func(o *Original) bool { return o.Offset < end }) {
+		if s.fill(o) || o.Offset < h.BaseOffset {
 			continue
 		}
 		// Of two Oncegates that fill a slot with the same ids, each may have another order.

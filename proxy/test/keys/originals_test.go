@@ -192,7 +192,7 @@ func TestOriginalsOfAShuffledReplayAreReadOnce_Slow(t *testing.T) {
 		Expect(t, "conflicts", int(tallyOf(r.Rig).Conflicts), c.count/1000)
 		Expect(t, "a warning", warnsOfUncompared(r.Rig), false)
 		Expect(t, "few bytes", r.bytes.Load() < 2*logBytes, true)
-		Expect(t, "few fetches", r.fetches.Load() < int64(c.count/2), true)
+		Expect(t, "few fetches", r.fetches.Load() < int64(c.count/20), true)
 	}
 }
 
@@ -233,4 +233,32 @@ func TestOriginalsOfManyPartitionsWaitWhileTheLeaderAnswers(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Each original has its own batch, and the repeats come in a random order.
+func TestOriginalsAreReadAheadOnlyForAReplay(t *testing.T) {
+	t.Parallel()
+	const count = 4000
+	r := newFetchRig(t, Ruled(keyed.Rule{Parts: "json:id", Compare: amountAndTime}), func(c *proxy.Config) { c.Keys.Bytes = 16 << 20 })
+	client, ids := r.Dial(t), rand.New(rand.NewPCG(1, 1)).Perm(count)
+	var batchBytes int64
+	for id := range count {
+		batch := paymentsOf([]int{id}, func(int) int { return 1 })
+		batchBytes = int64(len(batch))
+		client.Ask(requestFor(batch))
+	}
+	setRule(r.Rig, keyed.Rule{Compare: "json:amount"})
+	repeat := func(ids []int, inWrite int) {
+		for some := range slices.Chunk(ids, inWrite) {
+			client.Ask(requestFor(paymentsOf(some, func(id int) int { return min(1, id%100) })))
+		}
+		t.Logf("%d fetches of %d bytes", r.fetches.Load(), r.bytes.Load())
+	}
+	repeat(ids[:20], 5)
+	Expect(t, "few bytes for scattered repeats", r.bytes.Load() < 2*20*batchBytes, true)
+	repeat(ids[20:], 30)
+	Expect(t, "few fetches", r.fetches.Load() < count/10, true)
+	Expect(t, "few bytes", r.bytes.Load() < count*batchBytes*5/4, true)
+	Expect(t, "conflicts", tallyOf(r.Rig).Conflicts, count/100)
+	Expect(t, "a warning", warnsOfUncompared(r.Rig), false)
 }

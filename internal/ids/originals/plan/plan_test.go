@@ -58,3 +58,22 @@ func TestPatienceLastsOnlyWithProgress(t *testing.T) {
 		}
 	}
 }
+
+func TestReadingAheadGrowsOnlyWithUse(t *testing.T) {
+	var a Ahead
+	var s Sizer
+	s.Note(1, 99)
+	demand := Demand{Count: 1000, Within: Range{0, 1 << 30}}
+	var bytes int32
+	for n := range int64(1000) {
+		bytes += a.Widen(n<<20, OneBatch, &s, demand, func(int64) bool { return false }).Size
+	}
+	if bytes > 1000*400 {
+		t.Errorf("%d bytes without any use", bytes)
+	}
+	a.NoteUsed(10)
+	read := a.Widen(500, OneBatch, &s, demand, func(offset int64) bool { return offset < 400 || offset >= 700 })
+	if read.From != 400 || read.Size/100 != 300 {
+		t.Errorf("a hole in the cache is read with %+v", read)
+	}
+}
