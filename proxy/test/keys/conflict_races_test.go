@@ -60,3 +60,27 @@ func TestARaceThatTheOriginalLoses(t *testing.T) {
 		})
 	}
 }
+
+// The second batch overtakes the first one, with the same ids in another order. A later rule must find their originals.
+func TestARaceInAnotherOrderKeepsTheOffsets(t *testing.T) {
+	for _, second := range []string{"c11 a11 b11", "c21 a11 b11"} {
+		withEachStore(t, func(t *testing.T, r lettersRig, other *Rig) {
+			setRule(r.Rig, keptByAmount)
+			setRule(other, keptByAmount)
+			underWay, goOn := holdFirstWrite(r.Broker)
+			client, code := r.Dial(t), make(chan int16, 1)
+			go func() { code <- payOnce(client, "a11 b11 c11") }()
+			<-underWay
+			Expect(t, "the second", pay(other, t, second), 0)
+			close(goOn)
+			Expect(t, "the first", <-code, 0)
+			setRule(r.Rig, keyed.Rule{Compare: amountAndTime, RejectConflicts: true})
+			for _, conflict := range []string{"a31", "b31", "c31"} {
+				Expect(t, conflict, payOnce(r.Dial(t), conflict), wire.InvalidRecord)
+			}
+			Expect(t, "true repeats", pay(r.Rig, t, second), 0)
+			Expect(t, "a warning", warnsOfUncompared(r.Rig), false)
+			Expect(t, "log end", r.Direct(t).End(0), 3)
+		})
+	}
+}

@@ -45,6 +45,9 @@ func (a Author) enforcing(id *ID, held keys.Held, isEarly bool) Change {
 	case !isEarly:
 		return Change{}
 	default:
+		if held.Place.Offset < 0 { // as after a race. Without an offset, the original can't be read
+			held.Place.Offset = id.Place.Offset
+		}
 		return Change{Place: held.Place, Until: until}
 	}
 }

@@ -29,7 +29,7 @@ func TestWhatARecordDoesToItsEntry(t *testing.T) {
 		"unless it may have a shorter window":    {held: same, isEarly: true, want: renewed},
 		"other digests stay":                     {held: ofOtherParts},
 		"also when the entry is renewed":         {held: ofOtherParts, isEarly: true, want: Change{Place: ofOtherParts.Place, Until: 1400}},
-		"and so does an unknown offset":          {held: storedAt(1, -1), isEarly: true, want: Change{Place: storedAt(1, -1).Place, Until: 1400}},
+		"an unknown offset is filled in":         {held: storedAt(1, -1), isEarly: true, want: Change{Place: storedAt(1, 7).Place, Until: 1400}},
 		"another copy changes nothing":           {held: storedAt(0, 3), isEarly: true},
 		"nor one behind the stored one":          {held: storedAt(1, 3), isEarly: true},
 		"nor one that has just come":             {held: storedAt(0, 3)},

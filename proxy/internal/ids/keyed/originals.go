@@ -50,3 +50,10 @@ func (k *Keys) HasOneContent(kb *Batch) bool {
 	defer k.mu.Unlock()
 	return kb.Verdict.Claim.HasOneContent()
 }
+
+// HasOneOrder is keys.Claim.HasOneOrder for the batch's verdict, under the lock.
+func (k *Keys) HasOneOrder(kb *Batch) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return kb.Verdict.Claim.HasOneOrder()
+}

@@ -38,6 +38,15 @@ func (k *Keys) NoteIDsStored(kb *Batch, offset int64) {
 	})
 }
 
+// NoteSlotOrder is NoteIDsStored for a slot that was read back. logged has the batch's ids in the order of the log.
+func (k *Keys) NoteSlotOrder(kb *Batch, logged []keys.Record, offset int64) {
+	k.settle(kb, false, func() {
+		kb.Table.Holds(kb.Verdict.Claim, logged, offset)
+		kb.Verdict.Claim.LiesAt(offset)
+		k.firstWrites.Forget(kb.Verdict.Claim)
+	})
+}
+
 // NoteSlotTaken records that the slot may hold another batch.
 func (k *Keys) NoteSlotTaken(kb *Batch) {
 	k.mu.Lock()
