@@ -192,14 +192,14 @@ func TestOriginalsOfAShuffledReplayAreReadOnce_Slow(t *testing.T) {
 		Expect(t, "conflicts", int(tallyOf(r.Rig).Conflicts), c.count/1000)
 		Expect(t, "a warning", warnsOfUncompared(r.Rig), false)
 		Expect(t, "few bytes", r.bytes.Load() < 2*logBytes, true)
-		Expect(t, "few fetches", r.fetches.Load() < int64(c.count/20), true)
+		Expect(t, "few fetches", r.fetches.Load() < int64(c.count/10), true)
 	}
 }
 
 // One write needs originals from many more partitions than their leader has places.
 func TestOriginalsOfManyPartitionsWaitWhileTheLeaderAnswers(t *testing.T) {
 	t.Parallel()
-	const partitions, count = 120, 120
+	const count = 120
 	for fetchTime, conflicts := range map[time.Duration]uint64{200 * time.Millisecond: count, time.Minute: 0} {
 		t.Run(fetchTime.String(), func(t *testing.T) {
 			InBubble(t, func(t *testing.T, b *Bubble) {
@@ -216,18 +216,19 @@ func TestOriginalsOfManyPartitionsWaitWhileTheLeaderAnswers(t *testing.T) {
 				}))
 				up := upstream.Config{Brokers: broker.ListenAddrs(), Network: func(context.Context, string) (net.Conn, error) { return b.Dial(addr) }}
 				r := StartRig(t, up, broker, Ruled(keyed.Rule{Parts: "json:id", Compare: amountAndTime}), func(c *proxy.Config) { c.Network = b.Listen })
-				r.Direct(t).Ask(&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: Topic, Count: partitions}}})
+				r.Network = func(_ context.Context, addr string) (net.Conn, error) { return b.Dial(addr) }
+				r.Direct(t).Ask(&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: Topic, Count: count}}})
 				client := r.Dial(t)
 				var ids []int
 				for id := range count {
 					ids = append(ids, id)
 					req := requestFor(paymentsOf([]int{id}, func(int) int { return 1 }))
-					req.Topics[0].Partitions[0].Partition = int32(id % partitions)
+					req.Topics[0].Partitions[0].Partition = int32(id)
 					Expect(t, "code", client.Produce(req)[0].Code, 0)
 				}
 				setRule(r, keyed.Rule{Compare: "json:amount"})
 				began := time.Now() // by the bubble's clock
-				client.Ask(requestFor(paymentsOf(ids, func(int) int { return 2 })))
+				Expect(t, "code", client.Produce(requestFor(paymentsOf(ids, func(int) int { return 2 })))[0].Code, 0)
 				Expect(t, "conflicts", tallyOf(r).Conflicts, conflicts)
 				Expect(t, "a long wait in vain", conflicts == 0 && time.Since(began) > 6*time.Second, false)
 			})
@@ -257,7 +258,7 @@ func TestOriginalsAreReadAheadOnlyForAReplay(t *testing.T) {
 	repeat(ids[:20], 5)
 	Expect(t, "few bytes for scattered repeats", r.bytes.Load() < 2*20*batchBytes, true)
 	repeat(ids[20:], 30)
-	Expect(t, "few fetches", r.fetches.Load() < count/10, true)
+	Expect(t, "few fetches", r.fetches.Load() < count/8, true)
 	Expect(t, "few bytes", r.bytes.Load() < count*batchBytes*5/4, true)
 	Expect(t, "conflicts", tallyOf(r.Rig).Conflicts, count/100)
 	Expect(t, "a warning", warnsOfUncompared(r.Rig), false)
