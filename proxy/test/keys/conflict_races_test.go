@@ -51,6 +51,7 @@ func TestARaceThatTheOriginalLoses(t *testing.T) {
 			Expect(t, "the second", pay(other, t, c.second), 0)
 			close(goOn)
 			Expect(t, "the first", <-code, c.code)
+			Expect(t, "the winner's letter is marked", strings.Contains(r.markedAmounts(), "2"), false)
 			Expect(t, "its letter is marked", strings.Contains(r.markedAmounts(), "1"), c.conflicts > 0 && c.code == 0)
 			Expect(t, "conflicts", tallyOf(r.Rig).Conflicts, c.conflicts)
 			Expect(t, "a repeat of what is stored", pay(r.Rig, t, c.second), 0)

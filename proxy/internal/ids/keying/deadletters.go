@@ -25,7 +25,7 @@ import (
 //
 // The letters of a verdict are written before its records are written or acknowledged. So neither a broker nor a
 // receipt can answer the retry of a batch whose letters are missing. The letters of one partition keep their order.
-// awaitsSlot has the one exception.
+// awaitsSlot and awaitsReadBack have the exceptions.
 
 // deadLetterOf returns the dead-letter topic of a batch's rule, or "" if it has none.
 func deadLetterOf(kb *keyed.Batch) string { return keyed.DeadLetterOf(kb.Rule) }
@@ -35,6 +35,9 @@ type letterState struct {
 	safe     []bool       // for each record: it is surely stored, or its letter is written; nil if none is
 	isMarked map[int]bool // the records whose letters say that they are conflicts
 	ownsSlot bool         // the batch has claimed the slot of its last verdict itself
+
+	awaitsReadBack bool // the letters of the last verdict follow its write; see job.awaitsReadBack
+	isReadBack     bool // the slot of the last verdict was read, and has this batch's content
 }
 
 // needsLetters reports whether the verdict skips a record, or writes into another batch's slot. The letters are written
@@ -55,9 +58,31 @@ func (j *job) writeLetters() error {
 	if kb.Verdict.Claim != nil && !l.ownsSlot {
 		j.store.AddRival(kb)
 	}
-	if l.awaitsSlot(kb) && !j.usesAcks0() { // after an error, such a client gets no next turn
+	l.awaitsReadBack, l.isReadBack = false, false
+	if j.usesAcks0() { // after an error, such a client gets no next turn
+		return j.writeDueLetters()
+	}
+	l.awaitsReadBack = j.awaitsReadBack()
+	if l.awaitsReadBack || l.awaitsSlot(kb) {
 		return nil
 	}
+	return j.writeDueLetters()
+}
+
+// awaitsReadBack reports whether the letters of a rival's last turn wait until its slot is read back (overtaken.go). Its content
+// differs from the claim's, but if it reaches the broker first, it is the original. No broker or receipt can answer its retry: it
+// does not have the client's producer id, and all its records have ids.
+func (j *job) awaitsReadBack() bool {
+	kb, c := j.kb, j.kb.Verdict.Claim
+	if kb.Rule.Compare == "" || c == nil || j.deadLetters.ownsSlot || j.store.IsShared() {
+		return false
+	}
+	return j.isLastTurn() && !c.Borrowed() && len(kb.WithoutID) == 0 && !j.cfg.Keys.HasOneContent(kb)
+}
+
+// writeDueLetters writes the letters that the verdict still needs.
+func (j *job) writeDueLetters() error {
+	kb, l := j.kb, &j.deadLetters
 	due := l.due(kb)
 	for _, r := range due {
 		l.noteLetter(kb, r)
@@ -134,7 +159,7 @@ func (l *letterState) due(kb *keyed.Batch) (due []keys.Repeat) {
 		}
 		for _, i := range v.Write {
 			first := claimed[kb.Records[i].Key]
-			due = append(due, keys.Repeat{Index: i, Original: first, Conflicts: kb.Records[i].Differs(first)})
+			due = append(due, keys.Repeat{Index: i, Original: first, Conflicts: !l.isReadBack && kb.Records[i].Differs(first)})
 		}
 		slices.SortFunc(due, func(a, b keys.Repeat) int { return a.Index - b.Index })
 	}

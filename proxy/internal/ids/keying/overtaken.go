@@ -51,6 +51,7 @@ func (j *job) noteAcknowledged(offset int64) error {
 		offset = step.UnknownOffset
 	}
 	if !differs {
+		j.deadLetters.isReadBack = !isUnread
 		j.hasRivalsOrder = j.hasRivalsOrder && isUnread // another rule will need the offsets
 		j.noteStored(offset)
 		return nil

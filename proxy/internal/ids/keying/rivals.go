@@ -62,6 +62,9 @@ func (j *job) mayHaveRivalsOrder() bool {
 // the client must get no success.
 func (j *job) writeRivalLetters() error {
 	kb := j.kb
+	if j.deadLetters.awaitsReadBack {
+		return j.writeDueLetters()
+	}
 	if !j.deadLetters.ownsSlot || len(kb.Verdict.Claim.Records()) == 0 {
 		return nil
 	}
