@@ -131,7 +131,7 @@ func TestRetriesGiveASlowStoreNoMoreWork(t *testing.T) {
 func TestAClientThatHasTimedOutIsAnsweredInTime(t *testing.T) {
 	t.Parallel()
 	way := redis.Limit(t, redis.Start(t).Addr, 100)
-	r := NewRig(t, Sharing(t, &redis.Server{Addr: way.Addr}), Patient, func(c *proxy.Config) { c.Keys.Forward = true })
+	r := NewRig(t, Sharing(t, &redis.Server{Addr: way.Addr}), Patient, func(c *proxy.Config) { c.Keys.Forward, c.MemoryBudget = true, 64<<20 })
 	send := func(name string, b Batch) (c *Client, code func() int16) {
 		c, request := r.DialAs(t, r.Addr().String(), name), ProduceRequest(9, -1, b)
 		request.TimeoutMillis = 6000
