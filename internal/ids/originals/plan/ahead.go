@@ -1,6 +1,7 @@
 package plan
 
-import "math"
+// noEnd is beyond every offset.
+const noEnd = 1<<63 - 1
 
 const (
 	// manyOriginals is how many a write must want in a partition to look like a part of a replay.
@@ -45,7 +46,7 @@ func (a *Ahead) NoteUsed(count int) { a.credit = min(a.credit+int64(count)*credi
 
 // Widen plans the Fetch at an offset, for which the sizer has chosen a size. It stops at what is cached.
 func (a *Ahead) Widen(first int64, size int32, s *Sizer, d Demand, isCached func(int64) bool) Read {
-	read := Read{From: first, Size: size, Needed: Range{0, math.MaxInt64}}
+	read := Read{From: first, Size: size, Needed: Range{0, noEnd}}
 	if d.Count < manyOriginals || s.batches == 0 {
 		return read
 	}
