@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+	"github.com/oncegate/oncegate/internal/recent"
 )
 
 // Each master has a refill.Roster for each topic and identity, named "oncegate:roster:{N}:TOPIC:IDENTITY". IDENTITY leaves out
@@ -108,11 +110,40 @@ func (x *index) roster(ctx context.Context, list string) (refill.Roster, error) 
 
 func (x *index) SyncRoster(ctx context.Context, pause time.Duration) (refill.RosterStatus, error) {
 	r, err := x.roster(ctx, "")
-	now := time.Now().UnixMilli()
-	if renewal, isDue := r.Renewal(x.party, pause.Milliseconds(), now); isDue && err == nil {
-		r, err = x.roster(ctx, listOf(renewal))
+	name, now, list := x.nameOfRoster(master{}), time.Now().UnixMilli(), ""
+	for _, m := range r.Lost(x.rosters.get(name), x.party) {
+		list += listOf(m)
+	}
+	if renewal, isDue := r.Renewal(x.party, pause.Milliseconds(), now); isDue {
+		list += listOf(renewal)
+	}
+	if list != "" && err == nil {
+		r, err = x.roster(ctx, list)
+	}
+	if err == nil {
+		x.rosters.put(name, r)
 	}
 	return r.RosterStatus(x.party, x.begun.Load(), now), err
+}
+
+// seenRosters has the rosters as this process has last seen them. Like the near cache, it outlives a change of the rules.
+type seenRosters struct {
+	mu     sync.Mutex
+	byName recent.Map[string, refill.Roster]
+}
+
+func (all *seenRosters) get(name string) refill.Roster {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	r, _ := all.byName.Get(name)
+	return r
+}
+
+func (all *seenRosters) put(name string, r refill.Roster) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.byName.Min = 4096
+	all.byName.Put(name, r)
 }
 
 func (x *index) NoteWentBack(ctx context.Context, at int64) error {

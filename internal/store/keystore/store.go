@@ -66,6 +66,7 @@ type backend struct {
 
 	epoch    epoch
 	checked  checkedTopics
+	rosters  seenRosters
 	ownMarks atomic.Pointer[OwnMarks]
 
 	mu             sync.Mutex

@@ -61,6 +61,18 @@ func (r Roster) Renewal(p Party, pause, now int64) (m Member, isDue bool) {
 	return m, until < m.Until-Presence/5 && !r.Yields(p, now)
 }
 
+// Lost returns the members with a shorter window whose arrival an earlier roster had, and a failover has taken back. Their
+// Oncegates put their entries back, at any time and with that window. So they count as having written anywhere.
+func (r Roster) Lost(earlier Roster, p Party) (lost []Member) {
+	for _, m := range earlier.Members {
+		if m.Window < p.Window && r.Of(m.Party).Until < m.Since {
+			m.Wrote = max(m.Wrote, m.Until)
+			lost = append(lost, m)
+		}
+	}
+	return lost
+}
+
 // Yields reports whether an observer leaves the topic to those who enforce. An id that it adds would be checked under their
 // rule, with its own window. And with their bookmarks, it would pass the entries that they have to change.
 func (r Roster) Yields(p Party, now int64) bool {

@@ -70,3 +70,15 @@ func TestWhereATopicIsReadAgain(t *testing.T) {
 		t.Errorf("during the first reading: got %+v", b)
 	}
 }
+
+func TestAFailoverTakesAShorterWindowOffTheRoster(t *testing.T) {
+	long, short := Party{Window: 2000}, Party{Window: 1000}
+	earlier := Roster{Members: []Member{{Party: long, Since: 1, Until: 90}, {Party: short, Since: 50, Until: 70}}}
+	if lost := earlier.Lost(earlier, long); lost != nil {
+		t.Errorf("without a failover: %v", lost)
+	}
+	mended := Roster{Members: Roster{}.Lost(earlier, long)}
+	if damage, isDue := mended.Damage(long, 1, 80); len(mended.Members) != 1 || damage != Anywhere || !isDue {
+		t.Errorf("%v gives the damage %d, due: %t", mended, damage, isDue)
+	}
+}
