@@ -41,6 +41,8 @@ var allowed = map[string]string{
 	"internal/audit/fields":               "identity match",
 	"internal/audit/find":                 "audit fields identity idtext restore",
 	"internal/audit/idtext":               "fields identity",
+	"internal/audit/inbox":                "audit deadletter identity kafkalog keys leaders lease ledger match records",
+	"internal/audit/inbox/ledger":         "",
 	"internal/audit/referee":              "audit",
 	"internal/audit/restore":              "audit deadletter identity idtext keys records",
 	"internal/audit/scan":                 "audit fields identity match records",
@@ -143,7 +145,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/store/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
+var cores = []string{"internal/audit/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/store/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

@@ -68,7 +68,14 @@ func (b *Batch) CheckHeaders(i int) error {
 // the record, and 48 in the list.
 const maxHeaders = 1 << 12
 
-func (b *Batch) fill(r *record, rec *identity.Record) bool {
+// ReadLetter is Batch.Record for a dead-letter topic, where a message has more headers than its client gave it.
+func ReadLetter(b *Batch, i int, rec *identity.Record) bool {
+	return b.fillUpTo(&b.records[i], rec, 2*maxHeaders)
+}
+
+func (b *Batch) fill(r *record, rec *identity.Record) bool { return b.fillUpTo(r, rec, maxHeaders) }
+
+func (b *Batch) fillUpTo(r *record, rec *identity.Record, maxHeaders int) bool {
 	// This is the producer's time even with LogAppendTime, which only changes the batch's header.
 	rec.Timestamp = b.header.BaseTimestamp + r.timestampDelta
 	var at int

@@ -40,7 +40,9 @@ var addedHeaders = [...]string{
 const Headroom = 1024
 
 // wrap returns the message for the dead-letter topic. It shares no memory with l.
-func (l *Letter) wrap() identity.Record {
+func (l *Letter) wrap() identity.Record { return l.wrapWith(&addedHeaders) }
+
+func (l *Letter) wrapWith(names *[len(addedHeaders)]string) identity.Record {
 	r := identity.Record{Key: bytes.Clone(l.Key), Value: bytes.Clone(l.Value), Timestamp: l.Timestamp}
 	r.Headers = make([]identity.Header, 0, len(l.Headers)+len(addedHeaders))
 	for _, h := range l.Headers {
@@ -55,22 +57,37 @@ func (l *Letter) wrap() identity.Record {
 		strconv.FormatInt(l.FirstOffset, 10),
 		strconv.FormatBool(l.Differs),
 	}
-	for i, name := range addedHeaders {
-		r.Headers = append(r.Headers, identity.Header{Name: []byte(name), Value: []byte(values[i])})
-	}
+	r.Headers = appendHeaders(r.Headers, names[:], values[:])
 	return r
+}
+
+func appendHeaders(all []identity.Header, names, values []string) []identity.Header {
+	for i, name := range names {
+		all = append(all, identity.Header{Name: []byte(name), Value: []byte(values[i])})
+	}
+	return all
+}
+
+// cutHeaders cuts off the last headers, if they have these names.
+func cutHeaders(all []identity.Header, names []string) (before, last []identity.Header, found bool) {
+	n := len(all) - len(names)
+	isNamed := func(h identity.Header, name string) bool { return string(h.Name) == name }
+	if n < 0 || !slices.EqualFunc(all[n:], names, isNamed) {
+		return all, nil, false
+	}
+	return all[:n:n], all[n:], true
 }
 
 // Unwrap reads a message of a dead-letter topic. ok is false if Oncegate has not written it. The letter refers to
 // the message's bytes.
-func Unwrap(r identity.Record) (l Letter, ok bool) {
-	own := len(r.Headers) - len(addedHeaders)
-	isNamed := func(h identity.Header, name string) bool { return string(h.Name) == name }
-	if own < 0 || !slices.EqualFunc(r.Headers[own:], addedHeaders[:], isNamed) {
+func Unwrap(r identity.Record) (l Letter, ok bool) { return unwrapWith(r, &addedHeaders) }
+
+func unwrapWith(r identity.Record, names *[len(addedHeaders)]string) (l Letter, ok bool) {
+	own, added, ok := cutHeaders(r.Headers, names[:])
+	if !ok {
 		return l, false
 	}
-	ok = true
-	text := func(i int) string { return string(r.Headers[own+i].Value) }
+	text := func(i int) string { return string(added[i].Value) }
 	number := func(i, bits int) int64 {
 		n, err := strconv.ParseInt(text(i), 10, bits)
 		ok = ok && err == nil
@@ -79,7 +96,7 @@ func Unwrap(r identity.Record) (l Letter, ok bool) {
 	l = Letter{
 		Topic:          text(0),
 		Partition:      int32(number(1, 32)),
-		Record:         identity.Record{Key: r.Key, Value: r.Value, Headers: r.Headers[:own:own], Timestamp: number(2, 64)},
+		Record:         identity.Record{Key: r.Key, Value: r.Value, Headers: own, Timestamp: number(2, 64)},
 		Rule:           text(3),
 		FirstPartition: int32(number(4, 32)),
 		FirstOffset:    number(5, 64),

@@ -1,0 +1,116 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+)
+
+// A wrong compare= can make millions of conflicts, and their count must still fall to zero once they are decided. So a ledger
+// that outgrows its limit divides the keys into pages. It keeps one in memory, and only the counts of the others. Another page
+// takes another pass, but only while the count is small enough to matter.
+
+// MaxCount is the highest exact count of a ledger with a limit.
+const MaxCount = 10_000
+
+// maxTopics limits Tally.Topics.
+const maxTopics = 5
+
+// Tally counts open conflicts.
+type Tally struct {
+	Open       int      `json:"open"`   // with a limit, MaxCount+1 stands for any higher number
+	Topics     []string `json:"topics"` // the first few that have some, sorted
+	Newest     Place    `json:"newest"` // an open letter
+	NewestTime int64    `json:"newest_time"`
+}
+
+func (t *Tally) add(other Tally) {
+	order := cmp.Or(
+		cmp.Compare(other.NewestTime, t.NewestTime),
+		cmp.Compare(other.Newest.Partition, t.Newest.Partition),
+		cmp.Compare(other.Newest.Offset, t.Newest.Offset),
+	)
+	if other.Open > 0 && (t.Open == 0 || order > 0) {
+		t.Newest, t.NewestTime = other.Newest, other.NewestTime
+	}
+	t.Open += other.Open
+	for _, topic := range other.Topics {
+		if at, isListed := slices.BinarySearch(t.Topics, topic); !isListed {
+			t.Topics = slices.Insert(t.Topics, at, topic)
+		}
+	}
+	t.Topics = t.Topics[:min(len(t.Topics), maxTopics)]
+}
+
+// page is the keys that end with some bits.
+type page struct {
+	mask, bits uint64
+	isCounted  bool
+	tally      Tally
+}
+
+func (p *page) has(key Key) bool { return key[0]&p.mask == p.bits }
+
+func (l *Ledger) pageOf(key Key) *page {
+	return &l.pages[slices.IndexFunc(l.pages, func(p page) bool { return p.has(key) })]
+}
+
+// fit halves the page in memory if it is too large.
+func (l *Ledger) fit() {
+	if l.limit == 0 || l.size <= l.limit || len(l.conflicts) < 2 {
+		return
+	}
+	whole := l.pages[0]
+	bit := whole.mask + 1
+	l.pages[0] = page{mask: whole.mask | bit, bits: whole.bits}
+	l.pages = append(l.pages, page{mask: whole.mask | bit, bits: whole.bits | bit})
+	for key, c := range l.conflicts {
+		if !l.pages[0].has(key) {
+			l.size -= c.size()
+			delete(l.conflicts, key)
+		}
+	}
+}
+
+// NextPass is called when the ledger has got all records. It reports whether it needs them again, from the first one on.
+func (l *Ledger) NextPass() bool {
+	if l.isPartial || l.termsInPass < len(l.terms) {
+		l.pages[0].isCounted = false
+		l.beginPass()
+		return true
+	}
+	l.countPage()
+	next := slices.IndexFunc(l.pages, func(p page) bool { return !p.isCounted })
+	if next < 0 || l.Tally().Open > MaxCount {
+		return false
+	}
+	l.pages[0], l.pages[next] = l.pages[next], l.pages[0]
+	l.beginPass()
+	return true
+}
+
+func (l *Ledger) countPage() {
+	p := &l.pages[0]
+	if p.isCounted {
+		return
+	}
+	p.tally, p.isCounted = Tally{}, true
+	for _, c := range l.conflicts {
+		if open := c.openLetters(l.window); len(open) > 0 {
+			last := slices.MaxFunc(open, func(a, b Letter) int { return cmp.Compare(a.Time, b.Time) })
+			p.tally.add(Tally{Open: 1, Topics: []string{last.Topic}, Newest: last.Place, NewestTime: last.Time})
+		}
+	}
+}
+
+// Tally returns the count after the last pass.
+func (l *Ledger) Tally() (sum Tally) {
+	for _, p := range l.pages {
+		if p.isCounted {
+			sum.add(p.tally)
+		}
+	}
+	if l.limit > 0 {
+		sum.Open = min(sum.Open, MaxCount+1)
+	}
+	return sum
+}
