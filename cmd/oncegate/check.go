@@ -34,8 +34,9 @@ STATE_DIR and POD_UID.
 oncegate check kafka examines a Kafka cluster before you start Oncegate. It reads the same
 environment variables as Oncegate itself, and also tries its files, ports, STATE_DIR and
 IDEMPOTENCY_STORE. With IDEMPOTENCY_KEYS, it looks for ids in the newest records of each
-rule's topics. It warns of skipped conflicts that their topic lacks, for a day or for the
-rule's window, whichever is longer.
+rule's topics. It counts the open conflicts, and the messages that are missing because of an
+earlier, wrong id. With --strict, it exits with 1 if messages may be missing, or if it can't
+count them.
 
   UPSTREAM_BROKERS=kafka-1:9092 oncegate check kafka
   oncegate check kafka --bootstrap-server kafka-1:9093 --command-config client.properties
@@ -54,7 +55,7 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 	asJSON := set.Bool("json", false, "with kafka: print one JSON object")
 	live := set.Bool("live", false, "without kafka: only ask whether Oncegate listens")
 	started := set.Bool("startup", false, "without kafka: ask as the startup probe of a sidecar does")
-	strict := set.Bool("strict", false, "without kafka: also fail if a broker, the store or the Schema Registry can't be used")
+	strict := set.Bool("strict", false, "also fail if a broker, the store or the Schema Registry can't be used; with kafka: if messages may be missing")
 	var cluster setup.ClusterFlags
 	cluster.AddTo(set, "with kafka: ")
 	kafka := strings.EqualFold(args[0], "kafka")
@@ -78,9 +79,9 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		err = errors.New("--startup asks a running Oncegate, and takes no other argument")
 	case err == nil && *started:
 		return runProbe(ctx, "/readyz?startup", "started", stdout, stderr)
-	case err == nil && *strict && (kafka || set.NFlag() > 1):
-		err = errors.New("--strict asks a running Oncegate, and takes no other argument")
-	case err == nil && *strict:
+	case err == nil && *strict && !kafka && set.NFlag() > 1:
+		err = errors.New("without kafka before it, --strict asks a running Oncegate, and takes no other argument")
+	case err == nil && *strict && !kafka:
 		return checkRunning(ctx, true, stdout, stderr)
 	case err == nil && !kafka:
 		err = fmt.Errorf("%s needs kafka before it", strings.Split(args[0], "=")[0])
@@ -102,7 +103,7 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 	case err != nil:
 		fmt.Fprintf(stderr, "oncegate check: %v\n", err)
 		return 2
-	case !report.Ready:
+	case !report.Ready, *strict && report.MayLackMessages():
 		return 1
 	}
 	return 0

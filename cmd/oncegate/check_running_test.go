@@ -80,7 +80,7 @@ func TestCheckOfAnEarlierRelease(t *testing.T) {
 	old := httptest.NewServer(mux)
 	defer old.Close()
 	t.Setenv("ADMIN_ADDRESS", old.Listener.Addr().String())
-	if !checkSays(t, "", 0, "ready\n") || !checkSays(t, "--strict", 1, "earlier release") || !checkSays(t, "kafka --strict", 2, "takes no other argument") {
+	if !checkSays(t, "", 0, "ready\n") || !checkSays(t, "--strict", 1, "earlier release") || !checkSays(t, "--strict --json", 2, "takes no other argument") {
 		t.Error("only the strict check must fail")
 	}
 }

@@ -69,9 +69,9 @@ func TestFindOnePaymentAndPutItBack(t *testing.T) {
 	const search = "find --topic payments "
 	expectCommand(t, search+"--id b", 0, "b: 1 stored, 3 skipped, 1 missing", "stored at 0/1", "repeat of 0/1",
 		"conflict: differs from 0/1 in json:amount; not in the topic", "equals an earlier dead letter",
-		"  oncegate restore --topic payments --conflicts --id b\n", "read payments: 4 messages, back to 2", "read left-out: 5 messages")
+		"  oncegate restore --topic payments --letter 0/2\n", "read payments: 4 messages, back to 2", "read left-out: 5 messages")
 	expectCommand(t, search+"--id ' d ' --id e", 1, "d: 1 stored, 0 skipped", "e: not found", "!restore")
-	expectCommand(t, search+"--id b --id d --since 40m", 1, "b: 1 stored, 2 skipped, 1 missing", "--since 2", "d: not found")
+	expectCommand(t, search+"--id b --id d --since 40m", 1, "b: 1 stored, 2 skipped, 1 missing", "--letter 0/2\n", "d: not found")
 	expectCommand(t, search+"--id a --since 40m", 1, "a: not found")
 	expectCommand(t, search+"--id 9 --by json:account", 0, "it was skipped by its json:id", "!--conflicts")
 	expectCommand(t, search+"--id a --by json:di", 2, "none of the 4 messages of payments has json:di")
@@ -83,13 +83,16 @@ func TestFindOnePaymentAndPutItBack(t *testing.T) {
 	expectCommand(t, "restore --topic payments --conflicts --id ''", 2, "it names no id")
 	expectCommand(t, "restore --topic payments --conflicts --id e", 1, "No dead letter has the id e", "into payments: 0\n")
 	expectCommand(t, "restore --topic payments --all --id b --dry-run", 0, "into payments: 3\n")
-	expectCommand(t, "check kafka", 0, "Messages may be missing", "not in payments: 3, at 0/1, 0/2, 0/4 in left-out", "!Ready")
+	expectCommand(t, "check kafka", 0, "Messages may be missing", "open conflicts of payments: 3", "!Ready")
 
 	command := findStory(t, "--id b --since 40m").Restore
+	if !strings.Contains(command, "--conflicts --since 2") {
+		t.Errorf("%s would put back letters that were not shown", command)
+	}
 	expectCommand(t, command, 0, "put back into payments: 1\n")
 	expectCommand(t, command, 0, "put back into payments: 0\n")
 	expectCommand(t, search+"--id b", 0, "b: 2 stored, 3 skipped\n", "it is in the topic now, as 0/4", "!restore")
-	expectCommand(t, "check kafka", 0, "not in payments: 2, at 0/1, 0/4 in", "1 put back")
+	expectCommand(t, "check kafka", 0, "open conflicts of payments: 2", "1 put back")
 	expectCommand(t, "restore --topic payments --conflicts --since 20m", 0, "put back into payments: 1\n")
 	expectCommand(t, "restore --topic payments --conflicts --id a --id c", 0, "put back into payments: 1\n")
 	expectCommand(t, "check kafka", 0, "Ready.", "3 put back", "!conflict", "!other content")
@@ -144,7 +147,7 @@ func TestToolsCompareNumbersByValue(t *testing.T) {
 	}
 	send(pay("a", "12.50"), pay("b", "9007199254740992"))
 	send(pay("a", "12.5"), pay("b", "9007199254740993"))
-	expectCommand(t, "find --topic payments --id a", 0, "repeat of 0/0: json:amount has an equal number in another form", "!restore")
+	expectCommand(t, "find --topic payments --id a", 0, "repeat of 0/0: json:amount has an equal number in another form", "--close-stored", "!--letter", "!--conflicts")
 	expectCommand(t, "restore --topic payments --conflicts", 0, "put back into payments: 1\n", "only the proxy counts as a conflict: 1\n")
 	produceForAudit(t, auditProducer(t, broker), "payments", pay("a", "1.25e1"))
 	expectCommand(t, "check kafka", 0, "Ready.", "1 with an equal number in another form", "!leave out")
@@ -157,8 +160,8 @@ func TestRestoreAfterTheOriginalsHaveExpired(t *testing.T) {
 	send(sentPayment("a", "9", 6, -9*day), sentPayment("b", "2", 5, -8*day), sentPayment("c", "3", 5, -8*day))
 	expectCommand(t, putBack+"--by json:account --dry-run", 0, "into payments: 1\n") // it is old, but has its original
 	deleteUpTo(t, broker, 4)
-	expectCommand(t, "check kafka", 0, "!conflict")
-	expectCommand(t, "find --topic payments --id a", 0, "too old to compare", "Kafka has deleted 4 earlier ones", "!restore")
+	expectCommand(t, "check kafka", 0, "open conflicts of payments: 1")
+	expectCommand(t, "find --topic payments --id a", 0, "too old to compare", "--letter 0/0\n", "Kafka has deleted 4 earlier ones", "!--conflicts")
 	expectCommand(t, putBack+"--conflicts", 1, "missing: 1 dead letters", "into payments: 0\n", "may be gone: 3\n")
 	expectCommand(t, putBack+"--conflicts --id a", 1, "into payments: 0\n")
 	expectCommand(t, putBack+"--conflicts --since 200h", 0, "into payments: 0\n", "may be gone: 2\n", "!missing")

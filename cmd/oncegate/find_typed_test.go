@@ -41,7 +41,7 @@ func TestFindAPastedColumn(t *testing.T) {
 	_, send := ruledPayments(t, paymentsRule)
 	send(sentPayment("a", "1", 5, 0), sentPayment("b", "1", 5, 0), sentPayment("x\ny", "1", 5, 0))
 	send(sentPayment("a", "1", 6, 1))
-	expectCommand(t, findPayments+"--id 'a\r\n\r\n b\r\na\r\n'", 0, "a: 1 stored", "--id a\n", "b: 1 stored", "!not found")
+	expectCommand(t, findPayments+"--id 'a\r\n\r\n b\r\na\r\n'", 0, "a: 1 stored", "--letter 0/0\n", "b: 1 stored", "!not found")
 	expectCommand(t, findPayments+"--id 'b\nc'", 1, "b: 1 stored", "c: not found")
 	expectCommand(t, findPayments+"--id 'x\ny'", 0, `x\ny: 1 stored`, "!not found")
 	expectCommand(t, findPayments+"--id 'a\tb'", 1, "its own --id")
@@ -72,7 +72,7 @@ func TestDecimalsAreShownAndTypedAsNumbers(t *testing.T) {
 		produceForAudit(t, gate, "payments", kgo.Record{Value: []byte("\x00\x00\x00\x00\x01\x02\x46\x04" + amount)})
 	}
 	expectCommand(t, findPayments+"--id 7", 1, "similar id: 7.0\n")
-	expectCommand(t, findPayments+"--id 7.0", 0, "avro:amount 12.50", "avro:amount 98.76", "--id 7.0\n", "!base64")
+	expectCommand(t, findPayments+"--id 7.0", 0, "avro:amount 12.50", "avro:amount 98.76", "--letter 0/0\n", "!base64")
 	expectCommand(t, restorePayments+"--conflicts --dry-run", 0, "conflict: avro:id 7.0\n", "avro:amount 12.50", `{"amount":98.76,"id":7.0}`, "!base64")
 
 	const releasedID = "base64:bQFGAg=="
@@ -81,4 +81,14 @@ func TestDecimalsAreShownAndTypedAsNumbers(t *testing.T) {
 	expectCommand(t, restorePayments+"--conflicts --id 7.0", 0, "into payments: 1\n")
 	expectCommand(t, "audit --topic payments --by avro:id --list jsonl", 1, releasedID)
 	expectCommand(t, "audit --topic payments --by avro:id --list csv", 1, `"'7.0"`)
+
+	for _, id := range []string{"\x46", "\x50"} { // another conflict, which is paid again as 8.0
+		produceForAudit(t, gate, "payments", kgo.Record{Value: []byte("\x00\x00\x00\x00\x01\x02" + id + "\x02\x64")})
+	}
+	expectOpen(t, 1)
+	expectCommand(t, listConflicts, 0, "id 8.0, time", "--letter 0/2 --dismiss")
+	expectCommand(t, restoreLetter+"0/2 --dismiss", 0, "(avro:id 7.0, avro:amount 1.00): dismissed")
+	expectOpen(t, 0)
+	expectCommand(t, restoreLetter+"0/2 --reopen", 0)
+	expectCommand(t, restoreLetter+"0/0-2", 0, "into payments: 1\n")
 }

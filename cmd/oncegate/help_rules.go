@@ -42,7 +42,7 @@ second one is skipped, too. So test the id first, and keep what is skipped.
 Find an id, try the rule, and start Oncegate with it:
 
     oncegate audit --topic payments --suggest
-    export IDEMPOTENCY_KEYS='payments json:id enforce compare=json:amount dead-letter=left-out'
+    export IDEMPOTENCY_KEYS='payments json:id enforce compare=json:amount dead-letter=payments-skipped'
     oncegate check kafka
     STATE_DIR=/var/lib/oncegate oncegate
 

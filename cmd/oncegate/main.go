@@ -27,7 +27,7 @@ const usage = `oncegate puts idempotence in front of a Kafka cluster.
   oncegate demo          lose acknowledgements on purpose and show what is stored
   oncegate audit         find duplicates, gaps and reordering in a topic
   oncegate find          tell what happened to the messages with an id
-  oncegate restore       put back the messages that a rule has left out
+  oncegate restore       put back the messages that a rule has skipped
   oncegate inject        run the Kubernetes webhook that adds the sidecar to pods
   oncegate redirect      send an application's connections to Kafka through Oncegate
   oncegate protocol      print what Oncegate does with each kind of Kafka request

@@ -10,7 +10,7 @@ import (
 
 var (
 	advisedRestore = regexp.MustCompile("oncegate restore --[^`\n]*?('[ .,;\"]|`|\n)")
-	restoreMode    = regexp.MustCompile(`--(conflicts|by|all)\b`) // without one, it does not run
+	restoreMode    = regexp.MustCompile(`--(conflicts|by|all|letter)\b`) // without one, it does not run
 	conditionWord  = regexp.MustCompile(`(?i)\b(if|unless)\b`)
 	hasAdvice      = regexp.MustCompile(`^(README|(cmd|internal|proxy|upstream|charts|docs|examples)/.*)\.(go|js|html|yaml|txt|md)$`)
 )
@@ -27,7 +27,7 @@ func unsafeAdvice(text string, isManual bool) (unsafe []string) {
 		if !restoreMode.MatchString(command) || strings.Contains(command, "--dry-run") {
 			continue
 		}
-		isChosen := strings.Contains(command, "--id ") || isManual && strings.Contains(before, command+" --dry-run")
+		isChosen := strings.Contains(command, "--id ") || strings.Contains(command, "--letter ") || isManual && strings.Contains(before, command+" --dry-run")
 		if !isChosen || strings.Contains(command, "--all") || !conditionWord.MatchString(before[max(0, len(before)-reach):]) {
 			unsafe = append(unsafe, command)
 		}
@@ -66,19 +66,19 @@ func TestAdviceForAnOldConflictStoresItOnce(t *testing.T) {
 	send(sentPayment("a", "1", 5, lastWeek))
 	send(sentPayment("a", "1", 6, lastWeek+1), sentPayment("a", "1", 6, lastWeek+2), sentPayment("a", "1", 6, lastWeek+3))
 	send(sentPayment("a", "1", 7, lastWeek+4), sentPayment("a", "1", 7, lastWeek+5))
-	expectCommand(t, restorePayments+"--conflicts --dry-run", 0, "Unless it was sent again", "all conflicts with that id", "!too old")
 	deleteUpTo(t, broker, 1)
-	expectCommand(t, restorePayments+"--conflicts --dry-run", 1, "too old: json:id a,", "--by json:id --id ID\n")
 	expectCommand(t, restorePayments+"--all --id a --dry-run", 0, "into payments: 5\n", "it stores each retry")
 
-	advice := advisedRestore.FindAllString(expectCommand(t, restorePayments+"--conflicts --id a", 1), -1)
-	if len(advice) != 2 {
+	dryRun := advisedRestore.FindString(expectCommand(t, restorePayments+"--conflicts --id a", 1))
+	advice := advisedRestore.FindAllString(expectCommand(t, dryRun, 1), -1)
+	if len(advice) != 4 {
 		t.Fatalf("the advice is %q", advice)
 	}
-	expectCommand(t, advice[0], 1, "into payments: 1\n") // the second conflict is still missing
-	expectCommand(t, advice[0], 1, "into payments: 0\n")
-	last := *findStory(t, "--id a").Letters[4].Time
-	expectCommand(t, strings.Replace(advice[1], "TIME", last, 1), 0, "would be put back into payments: 1\n")
+	for _, putBack := range []string{advice[0], advice[2]} {
+		expectCommand(t, putBack, 0, "into payments: 1\n")
+		expectCommand(t, putBack, 0, "into payments: 0\n")
+	}
+	expectCommand(t, dryRun, 0, "open conflicts of payments: 0\n")
 }
 
 func TestFindSaysThatADeletedOriginalWasStored(t *testing.T) {
@@ -90,7 +90,7 @@ func TestFindSaysThatADeletedOriginalWasStored(t *testing.T) {
 	deleteUpTo(t, broker, 3)
 	const deleted = ": the original was stored, and Kafka has since deleted it; 1 skipped"
 	expectCommand(t, findPayments+"--id a", 0, "a"+deleted+"\n", "Don't send it again", "!0 stored", "!missing")
-	expectCommand(t, findPayments+"--id b", 0, "b"+deleted, "may never have been stored\n", "may still be missing", "!Don't")
+	expectCommand(t, findPayments+"--id b", 0, "b"+deleted, "may never have been stored\n", "consumer's records", "--letter 0/1\n", "!Don't")
 	expectCommand(t, findPayments+"--id c", 0, "c: the original was", "deleted", "!0 stored")
 	expectCommand(t, findPayments+"--by json:account --id 3", 0, "may never have been stored\n", "!was stored") // the original had another account
 	expectCommand(t, restorePayments+"--conflicts --id a", 0, "!--by", "!--all")

@@ -75,7 +75,7 @@ func TestRestoreConflicts(t *testing.T) {
 		{paymentsRule, "--by json:id+content --dry-run", 0, 20, []string{"puts back 21 messages that the rule has found equal", "would be put back into payments: 22"}},
 		{"", letters + "--by json:id+content --dry-run", 0, 20, []string{"puts back 20 messages that the rule has found equal"}},
 		{paymentsRule, "--conflicts --dry-run", 0, 20, []string{
-			"conflict: json:id pay-7\n", "stored at 0/7", "json:account acct-7", `"amount":1250`, "skipped", "json:account acct-99", "base64:", `"amount":9900`,
+			"conflict: json:id pay-7\n", "stored at 0/7", "json:account acct-7", `"amount":1250`, "dead letter 0/20", "json:account acct-99", "base64:", `"amount":9900`,
 			"would be put back into payments: 1\nskipped, since they equal a message with their id: 21\n",
 		}},
 		{paymentsRule, "--conflicts", 0, 21, []string{"put back into payments: 1\n"}},
@@ -114,7 +114,7 @@ func TestRestoreConflictsComparesWithTheTopic(t *testing.T) {
 	produceForAudit(t, gate, "payments", sentPayment("a", "1", 5, 0), sentPayment("a", "1", 5, 1), sentPayment("a", "1", 6, 2))
 	restoreStep{paymentsRule, "--conflicts", 0, 2, []string{"put back into payments: 1\n"}}.run(t, broker)
 	deleteUpTo(t, broker, 1)
-	restoreStep{paymentsRule, "--conflicts", 1, 1, []string{"1 dead letters stay out", "put back into payments: 0\n"}}.run(t, broker)
+	restoreStep{paymentsRule, "--conflicts", 0, 1, []string{"put back into payments: 0\n", "stored before: 1\n"}}.run(t, broker)
 }
 
 // One conflict is the newest message of its record key. The other's record key has got a later value.

@@ -27,11 +27,14 @@ func TestRestoreAfterItsOwnCopyHasExpired(t *testing.T) {
 	produceForAudit(t, gate, "payments", original)
 	produceForAudit(t, gate, "payments", sentPayment("x", "3", 5, lastWeek), sentPayment("y", "3", 5, lastWeek), sentPayment("a", "2", 6, lastWeek+1))
 	deleteUpTo(t, broker, 1) // the partition still reaches back to the letter
-	expectCommand(t, restorePayments+"--conflicts", 0, "into payments: 1\n")
+	expectCommand(t, listConflicts, 0, "into payments: 1\n")
+	direct := auditProducer(t, broker, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	produceForAudit(t, direct, "payments", sentPayment("a", "2", 6, lastWeek+1)) // as by a run that has recorded nothing
 	deleteUpTo(t, broker, 3)
 	expectCommand(t, "find --topic payments --id a", 0, "too old to tell", "!missing", "!--conflicts")
 	expectCommand(t, restorePayments+"--by json:account", 1, "into payments: 0\n")
-	expectCommand(t, restorePayments+"--conflicts", 1, "--all --id", "into payments: 0\n", "too old to tell")
+	expectCommand(t, restorePayments+"--conflicts", 1, "into payments: 0\n", "too old to tell")
+	expectCommand(t, listConflicts, 1, "consumer's records", "--letter 0/0 --dismiss", "!No later")
 }
 
 func TestRestoreByIDPrefersTheConflict(t *testing.T) {
@@ -123,8 +126,8 @@ func TestCheckConflictsInALargeTopic(t *testing.T) {
 	// This does what LogAppendTime would: the letter is recent, while its message is old.
 	letter := auditProducer(t, broker, kgo.ConsumeTopics("left-out")).PollFetches(t.Context()).Records()[0]
 	produceForAudit(t, direct, "left-out", kgo.Record{Key: letter.Key, Value: letter.Value, Headers: letter.Headers, Timestamp: time.Now()})
-	expectCommand(t, "check kafka", 0, "are not in payments: 1")
+	expectCommand(t, "check kafka", 0, "open conflicts of payments: 1")
 	expectCommand(t, restorePayments+"--conflicts --id a", 0, "into payments: 1\n")
 	produceForAudit(t, gate, "payments", sentPayment("first", "1", 5, 0))
-	expectCommand(t, "check kafka", 0, "were not compared with payments", "!not in payments")
+	expectCommand(t, "check kafka", 0, "were not compared with payments", "!may be missing")
 }

@@ -102,6 +102,11 @@ func OpenTopic(ctx context.Context, client *kgo.Client, name string, s Selection
 	return t, nil
 }
 
+// Reopen opens the whole topic, as it is now.
+func (t *Topic) Reopen(ctx context.Context) (*Topic, error) {
+	return OpenTopic(ctx, t.client, t.Name, Selection{})
+}
+
 // errPermanent marks errors that a retry can't solve.
 var errPermanent = errors.New("")
 

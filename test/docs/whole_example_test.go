@@ -37,7 +37,9 @@ func TestWholeExample(t *testing.T) {
 		for i := range steps {
 			steps[i].command = strings.ReplaceAll(steps[i].command, "kafka-1:9093,kafka-2:9093", broker.ListenAddrs()[0])
 		}
-		r.follow(append(steps, verdictAt("127.0.0.1:9191", "may_be_lost"), step{
+		steps = append(steps, verdictAt("127.0.0.1:9191", "may_be_lost"))
+		steps = append(steps, stepsOf(t, readPage(t, "docs/skipped.md"))...)
+		r.follow(append(steps, step{
 			where:   "at the end",
 			command: "oncegate audit --topic payments --by json:payment_id+json:amount",
 			want:    []string{"topic payments: records: 3, …", "Nothing found."},

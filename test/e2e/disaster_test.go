@@ -69,12 +69,12 @@ func (s *shop) run(t *testing.T, line, want string) {
 	}
 }
 
-// The steps of "After a disaster". Kafka comes back from a copy of its disk that lacks 50 of 250 payments.
+// The steps of "A log that went back". Kafka comes back from a copy of its disk that lacks 50 of 250 payments.
 func TestAfterALogWentBack_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/troubleshooting.md")
-	_, section, _ := strings.Cut(string(page), "## After a disaster")
+	page, err := os.ReadFile("../../docs/skipped.md")
+	_, section, _ := strings.Cut(string(page), "## A log that went back")
 	command := regexp.MustCompile("`(oncegate restore [^`]* --since )\\S+ --dry-run`").FindStringSubmatch(section)
 	if command == nil {
 		t.Fatalf("the page lacks the dry run: %v", err)

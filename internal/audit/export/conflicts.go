@@ -21,32 +21,51 @@ type Conflicts struct {
 	Registry          *identity.Registry
 }
 
-// Print prints a skipped message, and the stored one with its id.
-func (c *Conflicts) Print(ctx context.Context, skipped, stored *identity.Record, at audit.Place) error {
+// Print prints a skipped message, and the stored one with its id. That may be nil.
+func (c *Conflicts) Print(ctx context.Context, skipped, stored *identity.Record, skippedAt, storedAt audit.Place) error {
 	id, err := c.describe(ctx, c.Identity, skipped, showID)
 	if err != nil {
 		return err
 	}
 	w := tabwriter.NewWriter(c.Out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "conflict: %s\n", id)
-	for _, one := range []struct {
-		label  string
-		record *identity.Record
-	}{{"stored at " + at.String(), stored}, {"skipped", skipped}} {
-		compared, err := c.describe(ctx, c.Compare, one.record, (*idtext.Reader).Describe)
-		if err != nil {
-			return err
-		}
-		value, err := c.valueOf(ctx, one.record)
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(w, "  %s\t%s\n", one.label, compared)
-		fmt.Fprintf(w, "\ttime %s, record key %s\n", idtext.Shown(idtext.Time(one.record.Timestamp)), idtext.DescribeBytes(one.record.Key))
-		fmt.Fprintf(w, "\t%s\n", idtext.Shown(idtext.Bytes(value)))
+	if stored == nil {
+		fmt.Fprintln(w, "  The topic has no original to compare it with. It was marked as a conflict when it was skipped.")
+	} else if err := c.printOne(ctx, w, "stored at "+storedAt.String(), stored); err != nil {
+		return err
 	}
-	fmt.Fprintln(w)
+	if err := c.printOne(ctx, w, "dead letter "+skippedAt.String(), skipped); err != nil {
+		return err
+	}
 	return w.Flush()
+}
+
+func (c *Conflicts) printOne(ctx context.Context, w io.Writer, label string, r *identity.Record) error {
+	compared, err := c.describe(ctx, c.Compare, r, (*idtext.Reader).Describe)
+	if err != nil {
+		return err
+	}
+	value, err := c.valueOf(ctx, r)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "  %s\t%s\n", label, compared)
+	fmt.Fprintf(w, "\ttime %s, record key %s\n", idtext.Shown(idtext.Time(r.Timestamp)), idtext.DescribeBytes(r.Key))
+	fmt.Fprintf(w, "\t%s\n", idtext.Shown(idtext.Bytes(value)))
+	return nil
+}
+
+// Summary returns a message's id and compared parts, on one line.
+func (c *Conflicts) Summary(ctx context.Context, r *identity.Record) (string, error) {
+	id, err := c.describe(ctx, c.Identity, r, showID)
+	if err != nil {
+		return "", err
+	}
+	compared, err := c.describe(ctx, c.Compare, r, (*idtext.Reader).Describe)
+	if id == "" || compared == "" {
+		return id + compared, err
+	}
+	return id + ", " + compared, err
 }
 
 // valueOf returns a record's value. It is decoded if the rule names a binary format.

@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 )
@@ -22,17 +23,20 @@ const maxListed = 1000
 
 type search struct {
 	Report
-	job     *restore.Job
-	compare *identity.Identity
-	typed   []string          // a pasted column is still one
-	stories map[string]*Story // by the typed id
-	recent  map[*Story]int    // the committed copies from the job's Since on
-	census  fields.Census
-	counted int // the messages that the census has been offered
+	job      *restore.Job
+	commands Commands
+	compare  *identity.Identity
+	typed    []string          // a pasted column is still one
+	stories  map[string]*Story // by the typed id
+	recent   map[*Story]int    // the committed copies from the job's Since on
+	census   fields.Census
+	counted  int // the messages that the census has been offered
 }
 
 // Commands return the commands that a report advises.
 type Commands struct {
+	// Restore is the start of a command for the same topics.
+	Restore string
 	// Conflicts puts back the conflicts of some ids. It is called only if the job's By is the identity of its Rule.
 	Conflicts func(ids []string) string
 	// Lost counts the letters from a time on whose originals Kafka has lost.
@@ -45,6 +49,10 @@ func Search(ctx context.Context, job *restore.Job, commands Commands) (*Report, 
 	s, err := newSearch(job)
 	if err != nil {
 		return nil, err
+	}
+	s.commands = commands
+	if canRestore {
+		job.Show = s.addWaiting
 	}
 	job.Progress = s.measuring(job.Progress)
 	job.OnStored = func(e *audit.Entry, id idtext.Match) error { return s.addCopy(ctx, e, id) }
@@ -122,7 +130,9 @@ func (s *search) splitColumns() {
 	}
 }
 
-func newStory(id string) *Story { return &Story{ID: id, Stored: []*Copy{}, Letters: []*Letter{}} }
+func newStory(id string) *Story {
+	return &Story{ID: id, Stored: []*Copy{}, Letters: []*Letter{}, Waiting: []Waiting{}, Decisions: []Decision{}, settled: make(map[ledger.Key]ledger.Outcome)}
+}
 
 // measuring extends a job's Progress, so that the first pass over each topic gives its Reach.
 func (s *search) measuring(progress func(*audit.Topic) func(*audit.Batch)) func(*audit.Topic) func(*audit.Batch) {
@@ -130,7 +140,7 @@ func (s *search) measuring(progress func(*audit.Topic) func(*audit.Batch)) func(
 		show, reach := progress(t), newReach(t)
 		switch {
 		case t == s.job.Topic:
-			s.Topic = reach
+			s.Topic = cmp.Or(s.Topic, reach)
 		case s.Letters == nil:
 			s.Letters = reach
 		}
@@ -177,6 +187,10 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Verdict) error {
 	story, room := s.stories[l.ID.Typed], maxListed
 	story.Skipped++
+	story.addDecisions(l)
+	if l.IsOpen && v == restore.Stored && s.job.Show != nil {
+		story.closing = s.commands.Restore + " --close-stored"
+	}
 	hasSameID := identityOf(l.Rule) == s.Identity // as its original
 	if hasSameID {
 		story.original = max(story.original, l.Original)
@@ -187,8 +201,11 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 	isUncompared := v == restore.Expired || v == restore.Unknown
 	if v == restore.Untraceable || isUncompared && (l.Differs || !hasSameID) {
 		story.Undecided++
+		if !l.IsSettled {
+			story.undecided++
+		}
 	}
-	if v == restore.Missing {
+	if v == restore.Missing && !l.IsSettled {
 		story.restores++
 		if !slices.Contains(story.restorable, l.ID.Exact) {
 			story.restorable = append(story.restorable, l.ID.Exact)
@@ -196,6 +213,9 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 	}
 	if v == restore.Missing || v == restore.Outdated {
 		story.Missing++
+		if !l.IsSettled {
+			story.missing++
+		}
 		room += maxListed
 	}
 	if len(story.Letters) >= room {
@@ -203,6 +223,10 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		return nil
 	}
 	one := &Letter{Message: Message{Place: l.At, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded}, Marked: l.Differs, Rule: l.Rule}
+	one.IsOpen = l.IsOpen
+	if d := l.Standing.Decision; d != nil {
+		one.Decided = d.Outcome
+	}
 	if err := s.describe(ctx, &one.Message, &l.Record); err != nil {
 		return err
 	}

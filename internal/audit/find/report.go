@@ -4,6 +4,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 )
 
@@ -44,13 +45,38 @@ type Story struct {
 	// Undecided counts the letters that may be messages of their own, but can't be compared with the topic.
 	Undecided int               `json:"undecided"`
 	Similar   []idtext.Spelling `json:"similar_ids,omitempty"` // only if it was not found
+	// Waiting are the conflicts that the topic lacks, and that need a decision.
+	Waiting   []Waiting  `json:"waiting"`
+	Decisions []Decision `json:"decisions"` // the oldest first
 
-	restorable []string // the exact ids for Restore
-	restores   int      // how many messages it puts back
-	original   restore.Deletion
-	lostBy     string // the identity under which the first such message was skipped
-	lostAt     int64  // and when
-	wayBack    string // a command
+	// The text leaves out of Missing and Undecided what has been decided.
+	missing, undecided int
+	settled            map[ledger.Key]ledger.Outcome
+	closing            string   // the command that closes an open conflict which the topic has
+	restorable         []string // the exact ids for Restore
+	restores           int      // how many messages it puts back
+	original           restore.Deletion
+	lostBy             string // the identity under which the first such message was skipped
+	lostAt             int64  // and when
+	wayBack            string // a command
+}
+
+// Waiting is a conflict that needs a decision.
+type Waiting struct {
+	Letter audit.Place      `json:"dead_letter"`
+	Later  restore.Evidence `json:"later"`
+
+	advice string
+}
+
+// Decision is a decision in the dead-letter topic.
+type Decision struct {
+	audit.Place
+	Time    *string        `json:"time"`
+	Outcome ledger.Outcome `json:"outcome"`
+	Letter  audit.Place    `json:"dead_letter"` // the first of its conflict
+
+	at int64
 }
 
 // Message is a stored copy or a dead letter.
@@ -88,6 +114,9 @@ type Letter struct {
 	Respelt []string `json:"equal_numbers_in"`
 	Marked  bool     `json:"marked"` // the proxy has counted it as a conflict
 	Rule    string   `json:"rule"`   // that has skipped it
+	IsOpen  bool     `json:"open"`
+	// Decided is the outcome of the decision that covers it, or empty.
+	Decided ledger.Outcome `json:"decided"`
 }
 
 // Kind says what a dead letter is.

@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/printable"
 )
@@ -52,25 +53,31 @@ func (r *Report) writeStory(b *strings.Builder, s *Story) {
 	for _, l := range s.Letters {
 		fmt.Fprintf(w, "  dead letter %v\t%s\n\t%s\n", l.Place, l.line(), printable.Text(l.Text))
 	}
+	for _, d := range s.Decisions {
+		fmt.Fprintf(w, "  decision %v\t%s  %s: the conflict in dead letter %v\n", d.Place, idtext.Shown(d.Time), d.Outcome, d.Letter)
+	}
 	w.Flush()
 	if s.Unlisted > 0 {
 		fmt.Fprintf(b, "  and %d more; --since narrows the search\n", s.Unlisted)
 	}
+	for _, c := range s.Waiting {
+		fmt.Fprintf(b, "The conflict in dead letter %v needs a decision.\n%s", c.Letter, c.advice)
+	}
+	if s.closing != "" {
+		fmt.Fprintf(b, "An open conflict is in the topic already. This closes it, and stores no message:\n  %s\n", s.closing)
+	}
 	switch {
-	case s.Restore != "" && s.restores > 1:
-		fmt.Fprintf(b, "Unless they were sent again with other ids, put all %d back; --since leaves out earlier ones:\n  %s\n", s.restores, s.Restore)
-	case s.Restore != "":
-		fmt.Fprintf(b, "Unless it was sent again with another id, put it back:\n  %s\n", s.Restore)
 	case s.restores > 0 && r.Compare == "":
 		b.WriteString("A repeat with a new time looks the same. To tell them apart, name the parts that must be equal with compare= in the rule, and search again.\n")
 	case s.OriginalLost:
-		fmt.Fprintf(b, "Other messages may be missing, too. docs/troubleshooting.md#after-a-disaster has the way back. It begins with:\n  %s\n", printable.Text(s.wayBack))
+		fmt.Fprintf(b, "Other messages may be missing, too. docs/skipped.md#a-log-that-went-back has the way back. It begins with:\n  %s\n", printable.Text(s.wayBack))
+	case len(s.Waiting) > 0:
 	case slices.ContainsFunc(s.Letters, func(l *Letter) bool { return len(l.Marks) > 0 }):
 		b.WriteString("If it was sent again on purpose, and consumers must get it once more, make that part of the id or of compare=; docs/reference/rules.md#repeats-that-differ has the steps.\n")
 	case !s.Found:
 		b.WriteString(idtext.Doubts(s.ID, s.Similar))
-	case s.original != restore.NotDeleted && s.Undecided > 0:
-		b.WriteString("A conflict is another message than its original, so it may still be missing. Look for it in your consumer's records; docs/troubleshooting.md#old-dead-letters has the steps.\n")
+	case s.original != restore.NotDeleted && s.undecided > 0:
+		b.WriteString("A conflict is another message than its original, so it may be missing. Look for it in your consumer's records.\n")
 	case s.original == restore.ProbablyDeleted && s.Copies == 0:
 		b.WriteString("Don't send it again unless your consumer's records show that it never arrived.\n")
 	case s.original == restore.Deleted && s.Copies == 0:
@@ -92,11 +99,21 @@ func (s *Story) summary() string {
 	if s.Copies > 0 || s.original == restore.NotDeleted {
 		text = fmt.Sprintf("%d stored, %s", s.Copies, text)
 	}
-	if s.Undecided > 0 {
-		text += fmt.Sprintf(", of which %d may never have been stored", s.Undecided)
+	if s.undecided > 0 {
+		text += fmt.Sprintf(", of which %d may never have been stored", s.undecided)
 	}
-	if s.Missing > 0 {
-		text += fmt.Sprintf(", %d missing", s.Missing)
+	if s.missing > 0 {
+		text += fmt.Sprintf(", %d missing", s.missing)
+	}
+	settled := make(map[ledger.Outcome]int)
+	for _, outcome := range s.settled {
+		settled[outcome]++
+	}
+	if n := settled[ledger.Stored]; n > 0 {
+		text += fmt.Sprintf(", %d stored before", n)
+	}
+	if n := settled[ledger.Dismissed]; n > 0 {
+		text += fmt.Sprintf(", %d dismissed", n)
 	}
 	if s.OriginalLost {
 		return "Kafka has lost the original; " + text

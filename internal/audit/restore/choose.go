@@ -4,6 +4,8 @@ import (
 	"maps"
 	"math"
 	"slices"
+
+	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 )
 
 // message is a letter, or a message of the topic.
@@ -15,12 +17,16 @@ type message struct {
 	// there is no such rule, or if the message has no id or can't be compared.
 	compared  [2]uint64
 	spelling  uint64 // like compared, but with numbers as they are written
+	values    uint64 // a digest of the compared parts alone
 	recordKey string
 	timestamp int64
-	isOld     bool  // a letter from before the window, which the user has not named
-	isNamed   bool  // a letter whose id the user has named
-	isMarked  bool  // a letter whose header says that it differs from its original
-	partition int32 // where a letter is put back
+	isOld     bool           // a letter from before the window, which the user has not named
+	isNamed   bool           // a letter whose id the user has named
+	isMarked  bool           // a letter whose header says that it differs from its original
+	isLost    bool           // a letter whose original Kafka has lost
+	sent      int64          // the earlier of a letter's own timestamp and that in the dead-letter topic
+	decided   ledger.Outcome // of the decision that covers a letter; may be empty
+	partition int32          // where a letter is put back
 	// at is where a message of the topic is. For a letter it is where its first copy was, if that is known.
 	at place
 	// ruleIDs are its ids under the rules that have skipped letters. A letter has only the id under its own rule, which
@@ -56,6 +62,7 @@ const (
 	orphaned    // only conflicts are put back, and its original is not known to be in the topic
 	tooOld      // it is old, and its original is not known to be in the topic
 	untraceable // an earlier run may have put it back, and Kafka may have deleted that copy
+	settled     // a decision keeps it out
 )
 
 func (c choice) lacksOriginal() bool { return c == orphaned || c == tooOld || c == untraceable }
@@ -85,7 +92,8 @@ type chooser struct {
 	hasEqual    map[uint64]bool    // by content
 	hasCompared map[[2]uint64]bool // see message.compared
 	hasSpelling map[uint64]bool
-	rows        map[string]*row // by record key, if the topic is compacted
+	sentAt      map[[2]uint64]int64 // of the first marked letter, by message.compared
+	rows        map[string]*row     // by record key, if the topic is compacted
 }
 
 // row is what a compacted topic holds for a record key.
@@ -106,6 +114,7 @@ func newChooser(compacted, byContent bool) *chooser {
 		hasEqual:    make(map[uint64]bool),
 		hasCompared: make(map[[2]uint64]bool),
 		hasSpelling: make(map[uint64]bool),
+		sentAt:      make(map[[2]uint64]int64),
 		originals:   newOriginals(compacted, 0, nil),
 		rows:        make(map[string]*row),
 	}
@@ -128,7 +137,7 @@ func (c *chooser) clone() *chooser {
 
 // expect registers a letter.
 func (c *chooser) expect(m message) {
-	c.originals.expect(m)
+	c.remember(m)
 	if m.isNamed && m.isMarked {
 		c.hasMarked[m.id] = true
 	}
@@ -147,6 +156,22 @@ func (c *chooser) expect(m message) {
 	for _, id := range m.ruleIDs {
 		c.hasFirst[id] = false
 	}
+}
+
+// remember registers a letter, also one that is too early to be selected.
+func (c *chooser) remember(m message) {
+	c.originals.expect(m)
+	if m.isMarked && m.isComparable() {
+		c.sentAt[m.compared] = c.firstSent(m)
+	}
+}
+
+// firstSent returns when a conflict was first sent. Its sender may have used another id before its last retry.
+func (c *chooser) firstSent(m message) int64 {
+	if at, isKnown := c.sentAt[m.compared]; isKnown {
+		return min(at, m.sent)
+	}
+	return m.sent
 }
 
 // stored registers a message of the topic.
@@ -183,6 +208,9 @@ func (c *chooser) stored(m message) {
 func (c *chooser) choose(m message) choice {
 	r, isKnown := c.rows[m.recordKey], c.isStored[m.id]
 	switch {
+	case c.isSettled(m):
+		c.leaveIfOutdated(m)
+		return settled
 	case c.onlyConflicts && !isKnown && !(c.hasFirstCopy(m) && c.originals.keeps(m)):
 		return orphaned
 	case r == nil && !c.onlyConflicts && !m.isMarked && c.hasMarked[m.id] && !c.hasOriginal(m) && c.differs(m):
@@ -205,7 +233,14 @@ func (c *chooser) choose(m message) choice {
 	case !isKnown && !c.hasFirstCopy(m), !r.restored && !m.isLater(r.last), c.stayedOut[m.id]:
 		c.leave(m)
 		return outdated
-	default:
+	}
+	c.take(m)
+	return restored
+}
+
+// take registers a letter that is put back.
+func (c *chooser) take(m message) {
+	if r := c.rows[m.recordKey]; r != nil {
 		*r = row{last: m, restored: true}
 	}
 	if m.hasID() {
@@ -216,7 +251,34 @@ func (c *chooser) choose(m message) choice {
 		c.hasCompared[m.compared] = true
 		c.hasSpelling[m.spelling] = true
 	}
-	return restored
+}
+
+// isSettled reports whether a decision keeps out a letter that the topic lacks. "Stored" counts only if Kafka may have deleted
+// that copy. Otherwise the log has gone back, or the decision was wrong.
+func (c *chooser) isSettled(m message) bool {
+	if m.decided == "" || c.hasCompared[m.compared] {
+		return false
+	}
+	canTell := m.hasID() && !c.originals.compacted && (m.isLost || c.hasOriginal(m)) && c.originals.wouldKeepCopy(m)
+	return m.decided == ledger.Dismissed || !canTell
+}
+
+// isOutdated reports whether a letter that a person wants could replace a later value. If the topic has neither its original nor
+// its record key, that key may have been deleted.
+func (c *chooser) isOutdated(m message) bool {
+	r := c.rows[m.recordKey]
+	if r == nil {
+		return false
+	}
+	mayBeDeleted := r.last.timestamp == math.MinInt64 && !c.hasFirstCopy(m)
+	return mayBeDeleted || !m.isLater(r.last) || c.stayedOut[m.id]
+}
+
+// leaveIfOutdated keeps a retry from passing for a later value than its first attempt was.
+func (c *chooser) leaveIfOutdated(m message) {
+	if c.isOutdated(m) {
+		c.leave(m)
+	}
 }
 
 // leave registers a letter that stays out. On a compacted topic its repeats must stay out too, since they only look newer.

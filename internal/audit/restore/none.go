@@ -15,7 +15,7 @@ import (
 // NoLetters is the error of a job that has found no dead letter of its topic.
 type NoLetters struct {
 	Why string
-	// Mistake means that the job names a wrong topic. Otherwise no rule may have left anything out.
+	// Mistake means that the job names a wrong topic. Otherwise no rule may have skipped anything.
 	Mistake bool
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
@@ -26,6 +27,12 @@ type Letter struct {
 
 	Original Deletion // only in Review
 	IsLost   bool     // Kafka has lost its original; see Losses
+
+	Standing ledger.Standing
+	IsOpen   bool // it is marked, and no decision covers it
+	// With OnlyConflicts, these are set for a conflict that the topic lacks.
+	IsSettled bool // a decision explains that
+	Waits     bool // it needs a decision
 }
 
 // passed counts the messages of the dead-letter topic that a job does not judge.
@@ -51,7 +58,7 @@ func (j *Job) eachLetter(ctx context.Context, c *chooser, f func(*Letter, messag
 			if !j.Since.IsZero() && letters[i].Time < j.Since.UnixMilli() {
 				others.unselected++
 				c.leave(read[i])
-				c.originals.expect(read[i])
+				c.remember(read[i])
 				continue
 			}
 			if err := f(&letters[i], read[i]); err != nil {
@@ -66,7 +73,11 @@ func (j *Job) eachLetter(ctx context.Context, c *chooser, f func(*Letter, messag
 func (j *Job) lettersOf(ctx context.Context, b *audit.Batch, others *passed) (letters []Letter, err error) {
 	for i := range b.Entries {
 		e := &b.Entries[i]
-		l, ok := deadletter.Unwrap(e.Record())
+		record := e.Record()
+		if _, isDecision := deadletter.UnwrapDecision(record); isDecision {
+			continue
+		}
+		l, ok := deadletter.Unwrap(record)
 		if !ok || l.Topic != j.Topic.Name || b.Aborted || b.Open {
 			others.foreign++
 			continue
@@ -75,11 +86,12 @@ func (j *Job) lettersOf(ctx context.Context, b *audit.Batch, others *passed) (le
 		if err != nil {
 			return nil, err
 		}
-		if !isSelected || j.OnlyMarked && !l.Differs {
+		one := Letter{Letter: l, At: e.Place(), Time: e.Timestamp, ID: id}
+		if !isSelected || j.OnlyMarked && !l.Differs || j.OnlyOtherIdentity && !j.hasOtherIdentity(&one) {
 			others.unselected++
 			continue
 		}
-		letters = append(letters, Letter{Letter: l, At: e.Place(), Time: e.Timestamp, ID: id})
+		letters = append(letters, one)
 		j.noteRule(l.Rule)
 	}
 	return letters, nil
@@ -95,13 +107,23 @@ func (j *Job) readLetters(ctx context.Context, letters []Letter) ([]message, err
 		return nil, err
 	}
 	read, err := j.read(ctx, all)
+	if err != nil {
+		return nil, err
+	}
 	for i := range read {
 		l := &letters[i]
+		if err := j.readStanding(ctx, l, &read[i]); err != nil {
+			return nil, err
+		}
 		if ids := byRule[l.Rule]; ids != nil && ids[i].Key != (keys.Key{}) {
 			read[i].ruleIDs = [][2]uint64{ids[i].Key}
 		}
 		if j.By != nil { // the first pass makes it expected
 			l.IsLost = j.losses.Has(ctx, l)
+		}
+		read[i].isLost, read[i].sent = l.IsLost, l.Time
+		if l.Timestamp > 0 {
+			read[i].sent = min(l.Time, l.Timestamp)
 		}
 		read[i].at = place{l.FirstPartition, l.FirstOffset}
 		read[i].partition, read[i].isMarked, read[i].isNamed = l.Partition, l.Differs, j.By != nil && j.IDs != nil
@@ -109,7 +131,7 @@ func (j *Job) readLetters(ctx context.Context, letters []Letter) ([]message, err
 		// Without Since, it may be from an earlier topic of this name.
 		read[i].isOld = read[i].isOld && (!l.IsLost || j.Since.IsZero())
 	}
-	return read, err
+	return read, nil
 }
 
 // match reports whether a record has one of the job's IDs. Without IDs, each record is selected.
@@ -205,6 +227,9 @@ func identityOf(rule string) string {
 	_, text, _ := strings.Cut(rule, " ")
 	return text
 }
+
+// hasOtherIdentity reports whether a letter was skipped under another identity than By.
+func (j *Job) hasOtherIdentity(l *Letter) bool { return identityOf(l.Rule) != j.By.Parts }
 
 // readByRules returns the ids of some records under each rule.
 func (j *Job) readByRules(ctx context.Context, all []identity.Record) (map[string][]keys.Record, error) {

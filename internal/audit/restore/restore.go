@@ -16,6 +16,8 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/audit/inbox"
+	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
@@ -28,6 +30,8 @@ type Job struct {
 	By *records.Identity
 	// Rule is the identity of the topic's rule, if that is known and has compare=.
 	Rule *records.Identity
+	// Inbox is the same rule, for decisions.
+	Inbox *inbox.Rule
 	// Window is that of the topic's rule. A letter is old if it was written more than a window before Now.
 	Window time.Duration
 	Now    time.Time
@@ -37,6 +41,8 @@ type Job struct {
 	Since time.Time
 	// OnlyMarked selects the letters whose header says that they differ from their original.
 	OnlyMarked bool
+	// OnlyOtherIdentity selects the letters that were skipped under another identity than By.
+	OnlyOtherIdentity bool
 	// LastValueCounts is set if the topic's rule has precaution=on. Then no letter may replace a newer value of its record
 	// key, as on a compacted topic.
 	LastValueCounts bool
@@ -45,7 +51,7 @@ type Job struct {
 	// OnRepeats is called before anything is written, if By would put back letters that the rule takes for equal to another
 	// message. It may be nil.
 	OnRepeats func(count int)
-	// Show is called at the end for each conflict that is put back. It may be nil.
+	// Show is called at the end for each conflict that waits for a decision. It needs OnlyConflicts, and may be nil.
 	Show func(*Conflict) error
 	// OnTooOld is called for each letter that may be missing, but is too old to tell. It may be nil.
 	OnTooOld func(*Letter) error
@@ -55,10 +61,14 @@ type Job struct {
 	Progress func(*audit.Topic) func(*audit.Batch)
 	// Send writes messages to the topic, in their order.
 	Send func([]deadletter.Message) error
+	// SendDecisions writes to the dead-letter topic. It is nil in a dry run.
+	SendDecisions func([]deadletter.Message) error
 
-	rules  map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
-	losses *Losses                      // nil without By
-	seen   identity.PartSet             // the parts of Rule.Compare that a message has
+	box     *inbox.Box                   // nil until decisions are read
+	putBack places                       // the conflicts that Run has put back
+	rules   map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
+	losses  *Losses                      // nil without By
+	seen    identity.PartSet             // the parts of Rule.Compare that a message has
 }
 
 // sendBytes is about how much is written at once.
@@ -78,7 +88,8 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		}
 	}
 	var done, current Result
-	var conflicts []*Conflict
+	before, w := c.clone(), newWaiting()
+	j.putBack = make(places)
 	var pending []deadletter.Message
 	size := 0
 	flush := func() error {
@@ -93,7 +104,10 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	hasLetter := make(map[string]bool)
 	others, err := j.eachLetter(ctx, c, func(l *Letter, m message) error {
 		hasLetter[l.ID.Typed] = true
-		if !j.hasPartition(l) {
+		if j.OnlyConflicts {
+			w.note(j, before, l, m)
+		}
+		if !j.hasPartition(l) && m.decided != ledger.Dismissed {
 			current.Misplaced++
 			return nil
 		}
@@ -103,14 +117,13 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 				return nil
 			}
 			j.countLeftOut(&current, c, chosen, l, m)
-			isOldConflict := chosen == orphaned && l.Differs && j.deletionOf(c, l, m) != NotDeleted
-			if j.OnTooOld != nil && (isOldConflict || chosen == tooOld || chosen == untraceable) {
+			if j.OnTooOld != nil && (chosen == tooOld || chosen == untraceable) {
 				return j.OnTooOld(l)
 			}
 			return nil
 		}
-		if j.OnlyConflicts && j.Show != nil {
-			conflicts = append(conflicts, newConflict(l, m))
+		if j.OnlyConflicts || l.Differs {
+			j.putBack[l.At] = true
 		}
 		current.Restored++
 		if l.IsLost {
@@ -136,8 +149,10 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	if err == nil && j.OnlyConflicts && done.letters() > 0 {
 		done.Unseen, err = j.UnseenParts()
 	}
-	if err == nil && len(conflicts) > 0 {
-		err = j.show(ctx, c, conflicts)
+	if err == nil {
+		err = j.show(ctx, before, w)
+		done.Shown, done.Closable = len(w.conflicts), len(w.found)
+		done.Apart = j.partsApart(ctx, w.repeats)
 	}
 	if j.IDs != nil {
 		done.NoLetter = slices.DeleteFunc(slices.Clone(j.IDs.Typed), func(id string) bool { return hasLetter[id] })

@@ -18,6 +18,8 @@ type Result struct {
 	Harmless    int   // those of Orphaned that are not Noted, and whose original is below the start of the log
 	TooOld      int   // they are older than the window, and the topic has neither their id nor their original
 	Untraceable int   // their partition does not reach back to them, so an earlier run may have put them back
+	Settled     int   // they were dismissed, or stored before
+	OtherID     int   // those of Orphaned that were skipped under another identity, and whose original has not expired
 	Misplaced   int   // they name a partition that the topic does not have
 	Lost        int   // they stay out, and Kafka has lost their originals
 	LostSince   int64 // the earliest Letter.Time of those
@@ -25,6 +27,10 @@ type Result struct {
 	Unselected int   // they have other ids, or are too early
 	Foreign    int   // they belong to other topics, or Oncegate has not written them
 	Deleted    int64 // Kafka has deleted them from the dead-letter topic; they may have belonged to any topic
+
+	Shown    int      // the conflicts that Show has got
+	Closable int      // the open conflicts that the topic had already
+	Apart    []string // if Show has got any: the parts that tell some repeats from their originals
 
 	Unseen   []string // the parts of the rule's compare= that no message has
 	NoLetter []string // those of the job's IDs that no selected letter has
@@ -34,7 +40,7 @@ type Result struct {
 
 // letters returns how many letters were selected.
 func (r *Result) letters() int {
-	return r.Restored + r.Known + r.Outdated + r.Orphaned + r.TooOld + r.Untraceable + r.Misplaced + r.Lost
+	return r.Restored + r.Known + r.Outdated + r.Orphaned + r.TooOld + r.Untraceable + r.Misplaced + r.Lost + r.Settled
 }
 
 // IsUnsure reports whether a message that may be missing was not put back.
@@ -66,6 +72,8 @@ func (j *Job) countLeftOut(r *Result, c *chooser, chosen choice, l *Letter, m me
 				r.Undecided++
 			}
 		}
+	case settled:
+		r.Settled++
 	case outdated:
 		r.Outdated++
 	case untraceable:
@@ -74,6 +82,9 @@ func (j *Job) countLeftOut(r *Result, c *chooser, chosen choice, l *Letter, m me
 		r.TooOld++
 	case orphaned:
 		r.Orphaned++
+		if j.OnlyConflicts && j.hasOtherIdentity(l) && !j.isExpired(l) {
+			r.OtherID++
+		}
 		if l.Differs {
 			r.Noted++
 		} else if j.isExpired(l) {

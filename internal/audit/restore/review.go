@@ -58,9 +58,11 @@ func (j *Job) Review(ctx context.Context, each func(*Letter, Verdict) error) err
 			j.Letters.Ranges = append(j.Letters.Ranges, r)
 		}
 	}
-	before := c.clone()
+	before, w := c.clone(), newWaiting()
 	_, err := j.eachLetter(ctx, c, func(l *Letter, m message) error {
 		l.Original = j.deletionOf(c, l, m)
+		w.note(j, before, l, m)
+		m.decided = "" // a verdict tells only what the topic has
 		switch {
 		case before.isStored[m.id]:
 			return each(l, Stored)
@@ -69,7 +71,10 @@ func (j *Job) Review(ctx context.Context, each func(*Letter, Verdict) error) err
 		}
 		return each(l, j.verdictOf(l, c.choose(m)))
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return j.show(ctx, before, w)
 }
 
 // verdictOf returns the verdict on a letter that equals no message of the topic.

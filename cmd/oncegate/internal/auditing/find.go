@@ -20,8 +20,9 @@ const findUsage = `oncegate find tells what happened to the messages with an id.
   oncegate find --topic orders --id A-1041+paid --id A-1042+paid --since 2d --json
 
 It shows each stored copy and each dead letter, and how far back it could see. A dead letter
-is a repeat or a conflict. For a conflict that the topic lacks, it prints the command that
-puts it back. If an id has a dead letter, the whole topic is read, also with --since.
+is a repeat or a conflict. For a conflict that the topic lacks, it shows later messages with
+equal compared parts, and the commands to put it back or dismiss it. It lists each decision.
+If an id has a dead letter, the whole topic is read, also with --since.
 
 --id also takes a pasted column, with one id on each line. If an id is not found, it names
 similar ones, such as the same UUID in the other letter case.
@@ -126,7 +127,7 @@ func (f *findFlags) find(ctx context.Context, stderr io.Writer) (*find.Report, e
 	if err != nil {
 		return nil, err
 	}
-	registry, err := f.registry(true)
+	registry, err := f.registry()
 	if err != nil {
 		return nil, err
 	}
@@ -152,13 +153,18 @@ func (f *findFlags) find(ctx context.Context, stderr io.Writer) (*find.Report, e
 	if err != nil {
 		return nil, err
 	}
+	if job.Letters != nil {
+		if err := job.ReadDecisions(ctx); err != nil {
+			return nil, err
+		}
+	}
 	p := newProgress(stderr, 0)
 	defer p.end()
 	job.Progress = func(t *audit.Topic) func(*audit.Batch) {
 		p = newProgress(stderr, t.Total())
 		return p.read
 	}
-	report, err := find.Search(ctx, job, find.Commands{Conflicts: f.conflictsCommand, Lost: f.lostCommand})
+	report, err := find.Search(ctx, job, find.Commands{Restore: f.restoreCommand(), Conflicts: f.conflictsCommand, Lost: f.lostCommand})
 	if err == nil && lettersErr != nil {
 		report.Error = fmt.Sprintf("the dead letters were not read: %v", lettersErr)
 	}

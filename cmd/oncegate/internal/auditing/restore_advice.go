@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/printable"
 )
 
-// This file says what to run next. People paste such advice. So a command without an id is a dry run, and one that writes
+// This file says what to run next. People paste such advice. So a command that names no message is a dry run, and one that writes
 // comes after its condition.
 
 // restoreCommand returns the start of a command for the same topics. It needs the same environment.
@@ -54,25 +55,25 @@ func (f *restoreFlags) conflictsAdvice() string {
 	return "set IDEMPOTENCY_KEYS to the rule, with compare= and the parts that must be equal, and " + advice
 }
 
-// adviseOnOldLetters says how to put back a letter that can't be judged. --by comes first, since it stores one letter of
-// an id, while --all stores each retry. But --by stores nothing while the topic has the id.
-func (f *restoreFlags) adviseOnOldLetters(stdout io.Writer, r restore.Result) {
-	if r.Noted+r.TooOld+r.Untraceable == 0 {
-		return
+// adviseOnConflicts ends the dry run of --conflicts.
+func (f *restoreFlags) adviseOnConflicts(stdout io.Writer, r restore.Result) {
+	const many = 5 // a sender's slip makes fewer
+	if r.Closable > 0 && !f.rule.drops {
+		fmt.Fprintf(stdout, "The topic has %d of the open conflicts already. This closes them, and stores no message:\n  %s --close-stored\n", r.Closable, f.restoreCommand())
 	}
-	id := " --id ID" // of several ids, some may have only repeats
-	if len(f.ids) == 1 && printable.Text(f.ids[0]) == f.ids[0] {
-		id = flagText("id", f.ids[0])
+	switch id := printable.Text(f.rule.identity.String()); {
+	case r.OtherID > 0:
+		fmt.Fprintf(stdout, "%d dead letters were skipped under another identity than %s. If that was a wrong id, more than the conflicts may be missing. Begin with:\n  %s --dry-run\n",
+			r.OtherID, id, f.restoreCommand()+flagText("by", id))
+	case len(r.Apart) > 0 || r.Shown >= many:
+		fmt.Fprintf(stdout, "First check the rule: can two different messages rightly have the same %s?\n", id)
+		if len(r.Apart) > 0 {
+			fmt.Fprintf(stdout, "Some messages that were skipped as repeats, and are not shown, differ from their originals in %s.\n", printable.Text(fields.Some(r.Apart)))
+		}
+		fmt.Fprintf(stdout, "If the id is wrong, more than the conflicts may be missing. Then give the rule an id that a retry keeps, and count by it:\n  %s --by IDENTITY --dry-run\n", f.restoreCommand())
 	}
-	if !f.dryRun && len(f.ids) != 1 {
-		fmt.Fprintln(stdout, "--dry-run lists the ids of old letters.")
-	}
-	fmt.Fprintln(stdout, "The next command stores one message: the id's first conflict, or else its first repeat. --since chooses a later one.")
-	fmt.Fprintln(stdout, "Only if your consumer's records show that this message never arrived, also not with another id, put it back:")
-	fmt.Fprintf(stdout, "  %s\n", f.restoreCommand()+flagText("by", f.identity().String())+f.sinceFlag()+id)
-	if f.conflicts {
-		fmt.Fprintln(stdout, "If that puts back 0, since the topic has another message with the id, take the time of that conflict's last dead letter, not a repeat's, from 'oncegate find':")
-		fmt.Fprintf(stdout, "  %s --all%s --since TIME --dry-run\n", f.restoreCommand(), id)
+	if r.Shown > 0 {
+		fmt.Fprintln(stdout, "Decide each conflict with one of its own commands, under the same settings. Don't just remove --dry-run: that also stores what was sent again.")
 	}
 }
 
@@ -89,25 +90,20 @@ func (f *restoreFlags) adviseOnLostOriginals(stdout io.Writer, r restore.Result)
 	for _, id := range f.ids {
 		command += flagText("id", id)
 	}
-	fmt.Fprintf(stdout, "docs/troubleshooting.md#after-a-disaster has the way back. It begins with:\n  %s\n", printable.Text(command))
+	fmt.Fprintf(stdout, "docs/skipped.md#a-log-that-went-back has the way back. It begins with:\n  %s\n", printable.Text(command))
 }
 
 // adviseAfterDryRun names the condition for writing. Oncegate can't see that a message was sent again with a new id.
 func (f *restoreFlags) adviseAfterDryRun(stdout io.Writer, r restore.Result) {
 	switch {
-	case !f.dryRun || r.Restored == 0:
+	case r.Restored == 0:
 	case f.all:
 		fmt.Fprintln(stdout, "--all compares nothing: it stores each retry, and each run stores them again. Only if exactly this many messages are missing, run it once without --dry-run.")
 	case f.repeats > 0:
-		fmt.Fprintf(stdout, "The rule took %d of them for repeats of stored messages. Only if these never reached your consumers, and none was sent again with another id, run it without --dry-run.\n", f.repeats)
+		fmt.Fprintf(stdout, "The rule took %d of them for repeats of stored messages, as a rule with a wrong id does. Only if these never reached your consumers, and none was sent again with another id, run it without --dry-run.\n", f.repeats)
 	case r.Replacing > 0:
 		fmt.Fprintf(stdout, "Kafka has lost the originals of %d of them, but a consumer may have read those before. "+
 			"Only if your consumers lack these messages, and none was sent again with another id, run it without --dry-run. Otherwise choose with --id.\n", r.Replacing)
-	case f.conflicts && f.ids == nil:
-		fmt.Fprintln(stdout, "Decide for each conflict. Unless it was sent again with another id, put it back: replace --dry-run by --id and its id.")
-		if r.Restored > 1 {
-			fmt.Fprintln(stdout, "But --id puts back all conflicts with that id. If an id is listed twice, and only one of its conflicts is missing, send that one again with a new id instead.")
-		}
 	default:
 		fmt.Fprintln(stdout, "If none of them was sent again with another id, or put back before Kafka deleted it, run it without --dry-run. Otherwise choose with --id and --since.")
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/oncegate/oncegate/internal/audit/export"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -40,23 +41,26 @@ func (f *restoreFlags) listTooOld(ctx context.Context, registry *identity.Regist
 	}, nil
 }
 
-// printDoubts prints why messages may still be missing.
+// printDoubts prints why messages may be missing.
 func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 	doubt := func(n int64, format string, args ...any) {
 		if n > 0 {
-			fmt.Fprintf(stdout, "Messages may still be missing: %d %s.\n", n, fmt.Sprintf(format, args...))
+			fmt.Fprintf(stdout, "Messages may be missing: %d %s.\n", n, fmt.Sprintf(format, args...))
 		}
 	}
-	doubt(int64(r.Undecided), "dead letters differ from the stored message with their id, and --by %s is the identity of the rule that left them out. "+
+	doubt(int64(r.Undecided), "dead letters differ from the stored message with their id, and --by %s is the identity of the rule that skipped them. "+
 		"If their senders have used an id twice, %s. If the rule is wrong, name the right id; 'oncegate audit --topic %s --suggest' looks for one",
 		f.by, f.conflictsAdvice(), f.topic)
-	doubt(int64(r.Orphaned-r.Harmless), "dead letters stay out, since the topic may no longer have their original, or the two can't be compared. "+
-		"The header oncegate-left-out-differs is true in %d of them; those were taken for conflicts, and the others for repeats. "+
-		"If the rule had another identity then, use --by with --dry-run. To leave old ones aside, add --since", r.Noted)
+	if f.dryRun && f.conflicts { // it has listed these, each with its own advice
+		r.Orphaned -= r.Noted
+		r.Noted, r.Untraceable, r.Outdated = 0, 0, 0
+	}
+	doubt(int64(r.Noted), "dead letters stay out that were taken for conflicts, since the topic has no original to compare them with")
+	doubt(int64(r.Orphaned-r.Noted-r.Harmless), "dead letters stay out that were taken for repeats, since the topic has no original to compare them with. "+
+		"They have been stored before, unless the rule had a wrong id")
 	doubt(int64(r.TooOld), "dead letters stay out, since they are older than the window, and the topic may no longer have their original. "+
 		"Those that were taken for repeats have been stored before, unless the rule was wrong")
 	doubt(int64(r.Untraceable), "dead letters stay out, since their partition no longer reaches back to them. An earlier run may have put them back")
-	f.adviseOnOldLetters(stdout, r)
 	doubt(int64(r.Lost), "dead letters have no original, since the topic's log has gone back, or the topic was created again")
 	f.adviseOnLostOriginals(stdout, r)
 	for _, id := range r.NoLetter {
@@ -82,11 +86,7 @@ func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 }
 
 func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
-	verb := "put back"
-	if f.dryRun {
-		verb = "would be put back"
-	}
-	fmt.Fprintf(stdout, "%s into %s: %d\n", verb, f.topic, r.Restored)
+	fmt.Fprintf(stdout, "%s into %s: %d\n", f.would("put back"), f.topic, r.Restored)
 	line := func(text string, n int) {
 		if n > 0 {
 			fmt.Fprintf(stdout, "%s: %d\n", text, n)
@@ -101,6 +101,7 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 	line("of these with an equal number in another form, such as 12.5 and 12.50, which only the proxy counts as a conflict", r.Respelt)
 	line("of these sent after a restored message with their record key (if they were part of a replay, check that key)", r.Overtaken)
 	line("skipped, since the topic is compacted and their record key may have a later message", r.Outdated)
+	line("skipped, since they were dismissed, or stored before", r.Settled)
 	line("skipped, although Kafka has lost their original", r.Lost)
 	line("skipped as too old to compare, since their original may be gone", r.Orphaned+r.TooOld)
 	line("of these taken for true repeats when they were skipped", r.Harmless)
@@ -108,6 +109,36 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 	line("skipped, since "+f.topic+" does not have their partition", r.Misplaced)
 	line("not selected by --id or --since", r.Unselected)
 	line("other messages in "+f.deadLetter, r.Foreign)
+}
+
+// would returns a participle, or what a dry run says instead.
+func (f *restoreFlags) would(done string) string {
+	if f.dryRun {
+		return "would be " + done
+	}
+	return done
+}
+
+func (f *restoreFlags) printConflict(ctx context.Context, printer *export.Conflicts, c *restore.Conflict) error {
+	if err := printer.Print(ctx, &c.Record, c.Stored, c.At, c.StoredAt); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(printer.Out, c.Advice(f.restoreCommand()))
+	return err
+}
+
+// printOpen says how far the alarm is from its end.
+func (f *restoreFlags) printOpen(stdout io.Writer, closed, open int) {
+	if closed > 0 || f.closeStored {
+		fmt.Fprintf(stdout, "%s, since the topic had them already: %d\n", f.would("closed"), closed)
+	}
+	if f.rule.drops {
+		return
+	}
+	fmt.Fprintf(stdout, "open conflicts of %s: %d\n", f.topic, open)
+	if open > 0 && !f.dryRun {
+		fmt.Fprintf(stdout, "This shows them:\n  %s --conflicts --dry-run\n", f.restoreCommand())
+	}
 }
 
 // asIfCompacted returns a remark if the topic may count as compacted only because of its rule.

@@ -23,6 +23,7 @@ type topicRule struct {
 	window     time.Duration
 	deadLetter string
 	precaution bool // it has precaution=on
+	drops      bool // it has conflict=drop, so its conflicts raise no alarm that a decision would end
 }
 
 func (r *topicRule) compares() bool { return r != nil && r.compare != nil }
@@ -31,20 +32,21 @@ func (r *topicRule) needsRegistry() bool {
 	return r.compares() && (r.identity.NeedsRegistry() || r.compare.NeedsRegistry())
 }
 
-// readRule reads the topic's rule, and takes the dead-letter topic from it unless a flag names one. Only --conflicts can't
-// do without the rule.
+// readRule reads the topic's rule, and takes the dead-letter topic from it unless a flag names one. --by and --all can do
+// without the rule.
 func (f *restoreFlags) readRule(stderr io.Writer) (err error) {
 	f.rule, err = ruleOf(f.topic)
+	mode := f.mode()
 	switch {
-	case err != nil && f.conflicts:
+	case err != nil && mode != "":
 		return err
 	case err != nil:
 		fmt.Fprintf(stderr, "oncegate restore: the topic's rule is not used: %v\n", err)
-	case f.conflicts && f.rule == nil:
-		return fmt.Errorf("--conflicts needs the rule for %s: set IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE as Oncegate has it", f.topic)
-	case f.conflicts && !f.rule.compares():
-		return fmt.Errorf("--conflicts needs compare= in the rule for %s, or each repeat with a new time would be put back: "+
-			"name the parts that must be equal, as in compare=json:amount+json:account", f.topic)
+	case mode != "" && f.rule == nil:
+		return fmt.Errorf("%s needs the rule for %s: set IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE as Oncegate has it", mode, f.topic)
+	case mode != "" && !f.rule.compares():
+		return fmt.Errorf("%s needs compare= in the rule for %s, or each repeat with a new time would be put back: "+
+			"name the parts that must be equal, as in compare=json:amount+json:account", mode, f.topic)
 	case f.rule != nil:
 		f.deadLetter = cmp.Or(f.deadLetter, f.rule.deadLetter)
 	}
@@ -70,7 +72,7 @@ func ruleOf(topic string) (*topicRule, error) {
 		return nil, nil
 	}
 	r := cfg.IdempotencyKeys[i]
-	rule := &topicRule{window: cmp.Or(r.Window, cfg.IdempotencyWindow), deadLetter: r.DeadLetter, precaution: r.Precaution == "on"}
+	rule := &topicRule{window: cmp.Or(r.Window, cfg.IdempotencyWindow), deadLetter: r.DeadLetter, precaution: r.Precaution == "on", drops: r.DropConflicts}
 	rule.identity, err = identity.Parse(r.Identity())
 	if err == nil && r.Compare != "" {
 		rule.compare, err = identity.Parse(r.Compare)

@@ -93,10 +93,9 @@ func (t *target) connection(command string, stderr io.Writer) (upstream.Config, 
 }
 
 // registry returns the Schema Registry if the job reads Avro, and otherwise nil.
-func (t *target) registry(compares bool) (*identity.Registry, error) {
+func (t *target) registry() (*identity.Registry, error) {
 	idNeeds := (t.by != nil || t.ids != nil) && t.identity().NeedsRegistry()
-	ruleNeeds := compares && t.rule.needsRegistry()
-	if !idNeeds && !ruleNeeds {
+	if !idNeeds && !t.rule.needsRegistry() {
 		return nil, nil
 	}
 	registry, err := setup.RegistryFromEnv(os.Environ(), zap.NewNop())
@@ -124,6 +123,9 @@ func (t *target) newJob(registry *identity.Registry) (job *restore.Job, err erro
 		job.Window, job.LastValueCounts = t.rule.window, t.rule.precaution
 	} else {
 		job.Window, err = defaultWindow()
+	}
+	if t.rule.compares() {
+		job.Inbox = job.InboxRule(t.rule.identity, t.rule.compare)
 	}
 	if err == nil && t.ids != nil {
 		job.IDs, err = idtext.NewSet(t.ids, t.identity(), t.topic, registry)

@@ -109,7 +109,7 @@ func (r *Report) Kafka(ctx context.Context, up upstream.Config, plan Plan) {
 		plan.Stamp = c.checkClientLogins(first)
 	}
 	c.checkDeadLetters(ctx, up, first)
-	c.checkMissing(ctx)
+	c.checkMissing(ctx, c.checkOpen(ctx, up, first))
 	r.Producers = promises(*r.Cluster, plan, c.emulates())
 }
 

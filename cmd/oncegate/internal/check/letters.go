@@ -16,8 +16,10 @@ import (
 const smallTopic = 100_000
 
 // hasLetters reports whether a rule's dead-letter topic exists.
-func (c *checker) hasLetters(rule *Rule) bool {
-	return slices.ContainsFunc(c.topics, func(t topic) bool { return t.name == rule.DeadLetter })
+func (c *checker) hasLetters(rule *Rule) bool { return c.hasTopic(rule.DeadLetter) }
+
+func (c *checker) hasTopic(name string) bool {
+	return slices.ContainsFunc(c.topics, func(t topic) bool { return t.name == name })
 }
 
 // openSince opens a topic from a time on. A small topic is opened as a whole, since producers can set any timestamps.

@@ -12,13 +12,12 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/restore"
-	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
 )
 
-// This file warns of recent conflicts that are not in their topic. It asks only Kafka, so a restart of Oncegate changes
-// nothing.
+// This file warns of recent conflicts that are not in their topic. It sees those that are not counted as open: their letters
+// are not marked, or their rule keeps none open.
 
 // minRecent is how long a conflict counts as recent, unless its rule's window is longer. The warning has to end, since a
 // user may decide to leave a conflict out.
@@ -33,6 +32,9 @@ type skipped struct {
 	all     extent
 	marked  extent         // those whose header says that they differ from their original
 	repeats sampledRepeats // of the others
+
+	history   *history
+	isCounted bool // the marked ones are among the open conflicts, unless they are decided
 
 	hasLost   bool // the sample shows that Kafka has lost an original
 	lost      int  // the letters that the topic lacks for that reason
@@ -71,25 +73,41 @@ func (c *checker) openExtent(ctx context.Context, name string, e extent, window 
 	return t, nil
 }
 
-func (c *checker) checkMissing(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, maxCheckTime)
+// checkMissing takes the result of checkOpen.
+func (c *checker) checkMissing(ctx context.Context, isCounted map[*Rule]bool) {
+	histories := make(map[int]*history)
+	early, cancel := context.WithTimeout(ctx, maxCheckTime) // old letters must not use up the time of recent ones
 	defer cancel()
 	for n := range c.plan.Rules {
 		rule := &c.plan.Rules[n]
-		if rule.Identity == nil || !c.hasLetters(rule) || rule.needsRegistry() && c.plan.Registry == nil {
-			continue
+		if rule.Identity != nil && c.hasLetters(rule) && (!rule.needsRegistry() || c.plan.Registry != nil) {
+			histories[n] = c.checkOtherIDs(early, n)
 		}
+	}
+	ctx, cancel = context.WithTimeout(ctx, maxCheckTime)
+	defer cancel()
+	for _, n := range slices.Sorted(maps.Keys(histories)) {
+		rule := &c.plan.Rules[n]
 		all, err := c.recentLetters(ctx, n)
 		if err != nil {
-			c.Note(fmt.Sprintf("the recent dead letters in %s could not be read, so a conflict may be missing: %s", rule.DeadLetter, whyUnread(err)),
-				"'oncegate restore --topic TOPIC --conflicts --dry-run' tells; its user needs READ on "+rule.DeadLetter)
+			c.noteUnread(rule, err)
 		}
 		for _, t := range slices.Sorted(maps.Keys(all)) {
-			if slices.ContainsFunc(c.topics, func(known topic) bool { return known.name == t }) {
+			if c.hasTopic(t) {
+				all[t].history, all[t].isCounted = histories[n], isCounted[rule]
 				c.checkSkipped(ctx, all[t])
 			}
 		}
 	}
+}
+
+func (c *checker) noteUnread(rule *Rule, err error) {
+	if slices.Contains(c.unread, rule.DeadLetter) {
+		return
+	}
+	c.unread = append(c.unread, rule.DeadLetter)
+	c.warnOfUnseen(fmt.Sprintf("the dead letters in %s could not be read, so a message may be missing: %s", rule.DeadLetter, whyUnread(err)),
+		"run the check again; its user needs READ on "+rule.DeadLetter)
 }
 
 // recentLetters returns what rule n has skipped, by topic. After an error, it returns what it has seen.
@@ -125,8 +143,7 @@ func (c *checker) checkSkipped(ctx context.Context, s *skipped) {
 		warn = c.Note
 	}
 	since := s.since.UTC().Format("2006-01-02T15:04Z")
-	dryRun := "'oncegate restore --topic " + s.topic + " --conflicts --dry-run'"
-	do := dryRun + " shows them. Unless one was sent again with another id, put it back: replace --dry-run by --id and its id"
+	do := conflictsCommand(s.topic) + " shows them, and how to put each back or dismiss it"
 	if s.rule.Compare == nil {
 		do = "they may be repeats with a new time: name what must be equal with compare= in the rule. Then " + do
 	}
@@ -136,17 +153,18 @@ func (c *checker) checkSkipped(ctx context.Context, s *skipped) {
 	}
 	missing, uncompared, err := c.compareSkipped(ctx, s)
 	c.checkLost(s, err)
-	if err != nil && s.marked.count > 0 {
+	if err != nil && s.marked.count > 0 && !s.isCounted {
 		warn(fmt.Sprintf("conflicts since %s that may not be in %s: %d; they were not compared with it: %s", since, s.topic, s.marked.count, whyUnread(err)), do)
 		return
+	}
+	if err != nil {
+		c.Note(fmt.Sprintf("the recent dead letters were not compared with %s: %s", s.topic, whyUnread(err)), conflictsCommand(s.topic)+" compares all")
 	}
 	if len(missing) > 0 {
 		warn(fmt.Sprintf("conflicts since %s that are not in %s: %d, at %s in %s", since, s.topic, len(missing), fields.Some(missing), s.rule.DeadLetter), do)
 	}
 	if len(uncompared) > 0 {
-		warn(fmt.Sprintf("conflicts since %s that are not in %s, and have no original there: %d, at %s in %s", since, s.topic, len(uncompared), fields.Some(uncompared), s.rule.DeadLetter),
-			"if the rule had another identity then, 'oncegate restore --topic "+s.topic+" --by "+printable.ShellWord(s.rule.Identity.String())+" --dry-run' counts those that are missing; "+
-				"otherwise "+dryRun+" says what to do")
+		warn(fmt.Sprintf("conflicts since %s that are not in %s, and have no original there: %d, at %s in %s", since, s.topic, len(uncompared), fields.Some(uncompared), s.rule.DeadLetter), do)
 	}
 }
 
@@ -159,27 +177,22 @@ func (c *checker) checkLost(s *skipped, err error) {
 		return
 	}
 	c.warnOfMissing(fmt.Sprintf("skipped messages that %s lacks, since its log has gone back or it was created again: %s", s.topic, count),
-		fmt.Sprintf("docs/troubleshooting.md#after-a-disaster has the way back. It begins with 'oncegate restore --topic %s --by %s --since %s --dry-run'",
+		fmt.Sprintf("docs/skipped.md#a-log-that-went-back has the way back. It begins with 'oncegate restore --topic %s --by %s --since %s --dry-run'",
 			s.topic, printable.ShellWord(s.rule.Identity.String()), since.UTC().Format(time.RFC3339)))
 }
 
 // compareSkipped returns the places of the conflicts that the topic lacks, with and without an original.
 func (c *checker) compareSkipped(ctx context.Context, s *skipped) (missing, uncompared []string, err error) {
-	if s.marked.count > smallTopic || s.hasLost && s.all.count > smallTopic { // each takes memory, and the check may run in Oncegate's container
-		return nil, nil, errors.New("they are too many")
+	if s.marked.count > smallTopic || s.hasLost && s.all.count > smallTopic {
+		return nil, nil, errTooMany
 	}
-	id := &records.Identity{
-		By:         records.ByParts,
-		Parts:      s.rule.Identity.String(),
-		Compare:    "content",
-		Topic:      s.topic,
-		Registry:   c.plan.Registry,
-		Deliveries: s.rule.Deliveries,
-	}
+	job := c.newJob(s.rule, s.topic)
+	job.By.Compare = "content"
 	if s.rule.Compare != nil {
-		id.Compare = s.rule.Compare.String()
+		job.By.Compare = s.rule.Compare.String()
 	}
-	job := restore.Job{Letters: s.letters, By: id, Rule: id, OnlyConflicts: true, Since: s.since, Window: cmp.Or(s.rule.Window, c.plan.Window)}
+	job.Letters, job.Since = s.letters, s.since
+	job.Rule, job.OnlyConflicts = job.By, true
 	job.Topic, err = c.openExtent(ctx, s.topic, s.all, job.Window)
 	if err != nil {
 		return nil, nil, err
@@ -189,8 +202,8 @@ func (c *checker) compareSkipped(ctx context.Context, s *skipped) (missing, unco
 	job.OnlyMarked = !s.hasLost && max(job.Topic.Total(), s.letters.Total()) > smallTopic
 	if unmarked := s.all.count - s.marked.count; job.OnlyMarked && unmarked > 0 {
 		c.Note(fmt.Sprintf("recent dead letters that Oncegate took for true repeats, and that were not compared with %s, since that takes long: %d", s.topic, unmarked),
-			"if compare= has changed lately, a conflict may be among them: 'oncegate restore --topic "+s.topic+" --conflicts --dry-run' compares all")
-		if s.marked.count == 0 {
+			"if compare= has changed lately, a conflict may be among them: "+conflictsCommand(s.topic)+" compares all")
+		if s.marked.count == 0 || s.isCounted {
 			return nil, nil, nil
 		}
 		job.Topic, err = c.openExtent(ctx, s.topic, s.marked, job.Window)
@@ -198,8 +211,13 @@ func (c *checker) compareSkipped(ctx context.Context, s *skipped) (missing, unco
 			return nil, nil, err
 		}
 	}
+	if err := s.history.readDecisions(ctx, job); err != nil {
+		return nil, nil, err
+	}
 	err = job.Review(ctx, func(l *restore.Letter, v restore.Verdict) error {
 		switch {
+		case l.IsSettled:
+		case s.isCounted && l.Differs && l.Standing.Decision == nil && v != restore.Lost:
 		case v == restore.Missing, v == restore.Outdated, v == restore.Untraceable:
 			missing = append(missing, l.At.String())
 		case v == restore.Lost:

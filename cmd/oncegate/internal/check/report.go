@@ -26,8 +26,16 @@ type Report struct {
 	Registry Answer `json:"registry"`
 	// Store says whether the shared store can be used. It is unknown if there is none.
 	Store Answer `json:"store"`
+	// OpenConflicts is the sum of all rules. It is nil if those of a rule could not be counted.
+	OpenConflicts *int `json:"open_conflicts"`
 
-	missing []Fault // the warnings about skipped messages that their topic lacks
+	missing []Fault  // the warnings about skipped messages that their topic lacks
+	unread  []string // the dead-letter topics that could not be read
+}
+
+// MayLackMessages reports whether skipped messages may be missing, or the check could not tell.
+func (r *Report) MayLackMessages() bool {
+	return len(r.missing)+len(r.unread) > 0 || r.OpenConflicts == nil
 }
 
 // RuleReport is what a rule finds in the cluster.

@@ -1,0 +1,110 @@
+package auditing
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
+	"github.com/oncegate/oncegate/internal/audit/restore"
+	"github.com/oncegate/oncegate/internal/store/deadletter"
+)
+
+// This file has restore --letter and --close-stored.
+
+func (f *restoreFlags) parseLetter(text string) error {
+	spans, err := restore.ParseSpans(text)
+	f.letters = append(f.letters, spans...)
+	return err
+}
+
+func (f *restoreFlags) decides() bool { return f.letters != nil || f.closeStored }
+
+// mode returns the flag that needs the rule's compare=, or nothing.
+func (f *restoreFlags) mode() string {
+	switch {
+	case f.letters != nil:
+		return "--letter"
+	case f.closeStored:
+		return "--close-stored"
+	case f.conflicts:
+		return "--conflicts"
+	}
+	return ""
+}
+
+// checkDeciding allows --conflicts beside these flags, since people edit the command of the dry run.
+func (f *restoreFlags) checkDeciding(set *flag.FlagSet) error {
+	switch {
+	case set.NArg() > 0 && f.letters != nil:
+		return fmt.Errorf("%w; join several dead letters by commas, as in --letter 0/1,0/4", setup.RefuseExtraArguments(set))
+	case f.dismiss && f.reopen:
+		return errors.New("--dismiss and --reopen exclude each other")
+	case (f.dismiss || f.reopen) && f.letters == nil:
+		return errors.New("--dismiss and --reopen need --letter; --conflicts --dry-run and 'oncegate find' show the places of dead letters")
+	case f.letters != nil && f.closeStored:
+		return errors.New("--letter and --close-stored exclude each other")
+	case f.decides() && (f.by != nil || f.all || f.ids != nil || !f.since.IsZero()):
+		return fmt.Errorf("%s excludes --by, --all, --id and --since", f.mode())
+	}
+	return nil
+}
+
+// outcome returns the decision, and its name in a sentence.
+func (f *restoreFlags) outcome() (deadletter.Outcome, string) {
+	switch {
+	case f.dismiss:
+		return deadletter.Dismissed, "dismissed"
+	case f.reopen:
+		return deadletter.Reopened, "reopened"
+	}
+	return deadletter.Stored, "put back"
+}
+
+// decide carries the decision out, and prints what became of each conflict.
+func (f *restoreFlags) decide(ctx context.Context, s *restoreSession, stdout io.Writer) (isUnsure bool, err error) {
+	outcome, verb := f.outcome()
+	stores := f.letters != nil && outcome == deadletter.Stored
+	if !f.dryRun {
+		if stores && leadsToOncegate(ctx, s.up) {
+			return false, errors.New("--brokers names an Oncegate, whose rule would skip the messages again: name Kafka's own brokers")
+		}
+		s.job.SendDecisions, err = s.sender(ctx, f.deadLetter)
+		if err == nil && stores {
+			s.job.Send, err = s.sender(ctx, f.topic)
+		}
+		if err != nil {
+			return false, fmt.Errorf("%w; nothing was written", err)
+		}
+	}
+	done, err := s.job.Decide(ctx, f.letters, outcome)
+	if err != nil && done.Restored > 0 {
+		err = fmt.Errorf("%w\n%d messages were put back before that; the same command records them, and does not store them again", err, done.Restored)
+	}
+	if err != nil {
+		return false, err
+	}
+	for _, c := range done.Named {
+		about, err := s.printer.Summary(ctx, &c.Record)
+		if err != nil {
+			return false, err
+		}
+		result := f.would(verb)
+		if c.Obstacle != "" {
+			result = "it " + string(c.Obstacle)
+		} else if stores && !c.HasOriginal {
+			result += "; without its original, only its mark says that it is a conflict"
+		}
+		fmt.Fprintf(stdout, "dead letter %v (%s): %s\n", c.At, about, result)
+	}
+	if stores {
+		fmt.Fprintf(stdout, "%s into %s: %d\n", f.would(verb), f.topic, done.Restored)
+	}
+	if done.Passed > 0 {
+		fmt.Fprintf(stdout, "passed over, since they are no conflicts: %d\n", done.Passed)
+	}
+	f.printOpen(stdout, done.Closed, s.job.Open())
+	return done.IsUnsure, nil
+}

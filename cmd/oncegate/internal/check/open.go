@@ -1,0 +1,83 @@
+package check
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/oncegate/oncegate/internal/audit/inbox"
+	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// This file counts the open conflicts, as a running Oncegate does.
+
+// keepsConflictsOpen reports whether the rule's conflicts wait for a decision.
+func (r *Rule) keepsConflictsOpen() bool {
+	return r.Identity != nil && r.Compare != nil && r.DeadLetter != "" && !r.DropConflicts
+}
+
+// checkOpen returns the rules whose open conflicts it has counted.
+func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visit) (isCounted map[*Rule]bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	up.Brokers, up.Log = []string{first.addr}, nil
+	cluster := upstream.NewCluster(up, c.dialer)
+	context.AfterFunc(ctx, func() { cluster.Run(ctx) }) // by then, Run only closes the connections
+	isCounted = make(map[*Rule]bool)
+	sum := 0
+	c.OpenConflicts = &sum
+	for n := range c.plan.Rules {
+		rule := &c.plan.Rules[n]
+		if !rule.keepsConflictsOpen() {
+			continue
+		}
+		count, err := c.countOpen(ctx, visitedCluster{cluster, first}, n)
+		if err != nil {
+			c.OpenConflicts = nil
+			c.warnOfUnseen(fmt.Sprintf("the open conflicts in %s could not be counted: %s", rule.DeadLetter, whyUnread(err)),
+				"run the check again; its user needs READ on "+rule.DeadLetter)
+			continue
+		}
+		isCounted[rule] = true
+		sum += count.Open
+		var commands []string
+		for _, topic := range count.Topics {
+			commands = append(commands, conflictsCommand(topic))
+		}
+		if count.Open > 0 {
+			c.warnOfMissing(fmt.Sprintf("open conflicts of %s: %s", printable.Text(rule.Topics), count.Number()),
+				"put each back, or dismiss it; begin with "+strings.Join(commands, " and "))
+		}
+	}
+	return isCounted
+}
+
+func (c *checker) countOpen(ctx context.Context, cluster visitedCluster, n int) (inbox.Count, error) {
+	rule := &c.plan.Rules[n]
+	switch {
+	case cluster.Guarded():
+		return inbox.Count{}, errors.New("Kafka asks for a login")
+	case rule.needsRegistry() && c.plan.Registry == nil:
+		return inbox.Count{}, errors.New("the Schema Registry can't be used")
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxCheckTime)
+	defer cancel()
+	counter := inbox.NewCounter(cluster, rule.DeadLetter, &inbox.Rule{
+		Has:        func(topic string) bool { return c.plan.ruleIndex(topic) == n },
+		Identity:   rule.Identity,
+		Compare:    rule.Compare,
+		Window:     cmp.Or(rule.Window, c.plan.Window),
+		Deliveries: rule.Deliveries,
+		Registry:   c.plan.Registry,
+	})
+	defer counter.Close()
+	return counter.Count(ctx)
+}
+
+// conflictsCommand returns the dry run for a topic, in quotes.
+func conflictsCommand(topic string) string {
+	return "'oncegate restore --topic " + printable.ShellWord(printable.Text(topic)) + " --conflicts --dry-run'"
+}

@@ -1,0 +1,60 @@
+package restore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config/input"
+)
+
+// Span names the dead letters from a place up to the offset Last.
+type Span struct {
+	audit.Place
+	Last int64
+}
+
+func (s Span) has(at audit.Place) bool {
+	return at.Partition == s.Partition && s.Offset <= at.Offset && at.Offset <= s.Last
+}
+
+func (s Span) String() string {
+	if s.Last == s.Offset {
+		return s.Place.String()
+	}
+	return fmt.Sprintf("%v-%d", s.Place, s.Last)
+}
+
+var (
+	spanDash  = regexp.MustCompile(`[ \t]*(-|–|—|\.\.\.?|…)[ \t]*`)
+	spanSlash = regexp.MustCompile(`(\d)[ \t]*[/:@][ \t]*(\d)`)
+	spanForm  = regexp.MustCompile(`^(\d{1,9})/(\d{1,18})(?:-(?:(\d{1,9})/)?(\d{1,18}))?[.:]?$`)
+)
+
+// ParseSpans reads a list of places and ranges, such as 0/1, 0/5-9 or 0/5..0/9.
+func ParseSpans(text string) (all []Span, err error) {
+	text = spanDash.ReplaceAllString(text, "-")
+	text = spanSlash.ReplaceAllString(text, "$1/$2")
+	for _, item := range input.List(text) {
+		found := spanForm.FindStringSubmatch(item)
+		if found == nil {
+			return nil, fmt.Errorf("%q is no place of a dead letter: write its partition and offset, as in 0/5, or a range such as 0/5-9", item)
+		}
+		number := func(digits string) int64 {
+			n, _ := strconv.ParseInt(digits, 10, 64) // spanForm limits them
+			return n
+		}
+		s := Span{audit.Place{Partition: int32(number(found[1])), Offset: number(found[2])}, number(cmp.Or(found[4], found[2]))}
+		if s.Last < s.Offset || number(cmp.Or(found[3], found[1])) != int64(s.Partition) {
+			return nil, fmt.Errorf("the range %s must go upwards, within one partition", item)
+		}
+		all = append(all, s)
+	}
+	if all == nil {
+		return nil, errors.New("it names no dead letter")
+	}
+	return all, nil
+}
