@@ -250,10 +250,13 @@ func (s *backend) onConnect(ctx context.Context, conn *redis.Conn) error {
 	return s.restore(ctx, sh, conn, incarnation)
 }
 
-// run checks the store once a second. It also sends the updates that were postponed until after a claim.
+// checkEach is the time between two checks of the store's health.
+const checkEach = time.Second
+
+// run checks the store's health. It also sends the updates that were postponed until after a claim.
 func (s *backend) run(ctx context.Context) {
 	defer close(s.ended)
-	ticker := time.NewTicker(time.Second)
+	ticker := time.NewTicker(checkEach)
 	defer ticker.Stop()
 	s.checkHealth(ctx)
 	for {
@@ -261,6 +264,7 @@ func (s *backend) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
+			s.awaitRestart(ctx)
 			s.checkHealth(ctx)
 		case <-s.wake:
 			if s.down.Load() == nil {
