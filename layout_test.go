@@ -20,7 +20,7 @@ const module = "github.com/oncegate/oncegate/"
 // allowed lists every package of the product, and which of our packages it may import, by their names.
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
-	"cmd/oncegate":                        "auditing certs check config credentials deadletter demo filling identity inject journal kafkalog keyed keystore match peer proxy records redirect setup telemetry upstream",
+	"cmd/oncegate":                        "auditing certs check config credentials deadletter demo filling identity inbox inject journal kafkalog keyed keystore match peer proxy records redirect setup telemetry upstream",
 	"cmd/oncegate/internal/auditing":      "audit config deadletter export fields find identity idtext match records restore scan setup suggest upstream",
 	"cmd/oncegate/internal/setup":         "certs config identity oauth upstream",
 	"cmd/oncegate/internal/check":         "audit deadletter fields identity inbox journal kafkalog match ports records restore sizing upstream",
@@ -29,7 +29,7 @@ var allowed = map[string]string{
 	"cmd/oncegate/internal/inject":        "certs config limit origin",
 	"cmd/oncegate/internal/limit":         "",
 	"cmd/oncegate/internal/redirect":      "",
-	"cmd/oncegate/internal/telemetry":     "cold config conflicts counts dedup identity keyed limit match proxy records sizing stats upstream",
+	"cmd/oncegate/internal/telemetry":     "cold config conflicts counts dedup identity inbox keyed ledger limit match proxy records sizing stats upstream",
 	"cmd/oncegate/internal/ui":            "",
 	"dedup":                               "",
 	"dedup/cold":                          "dedup",
@@ -42,6 +42,7 @@ var allowed = map[string]string{
 	"internal/audit/find":                 "audit fields identity idtext ledger restore",
 	"internal/audit/idtext":               "fields identity",
 	"internal/audit/inbox":                "audit deadletter identity kafkalog keys leaders lease ledger match records",
+	"internal/audit/inbox/lease":          "",
 	"internal/audit/inbox/ledger":         "",
 	"internal/audit/referee":              "audit",
 	"internal/audit/restore":              "audit deadletter fields identity idtext inbox keys ledger records",
@@ -145,7 +146,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"internal/audit/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/store/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
+var cores = []string{"internal/audit/inbox/lease", "internal/audit/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/store/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

@@ -129,5 +129,8 @@ bin/oncegate-db18fc32:
 bench-recovery: tools bin/oncegate-db18fc32 ## how ten pods catch up after an outage of Kafka, Redis or Kvrocks; 25 minutes (RECOVERY: flags such as -away 4m)
 	$(TEST) -v -timeout 120m -run '^$$' -bench Recovery -benchtime 1x ./test/stores -full -reference $(CURDIR)/bin/oncegate-db18fc32 $(RECOVERY)
 
+bench-conflicts: tools bin/oncegate-db18fc32 ## what the count of open conflicts costs a healthy pod, and beside a million repeats; 3 minutes
+	$(TEST) -v -timeout 30m -run '^$$' -bench Conflicts -benchtime 1x ./test/stores -full -reference $(CURDIR)/bin/oncegate-db18fc32
+
 bench-compare: ## compares this tree with the revision REV by benchstat: Go benchmarks and whole proxies, in turns; 3 minutes
 	$(GO) run ./test/bench compare -rounds 10 -revision $(REV)

@@ -20,15 +20,20 @@ import (
 	"github.com/oncegate/oncegate/test/wait"
 )
 
-// watched is an Oncegate without Kafka, whose log and status page a test looks at.
+// watched is an Oncegate whose log and status page a test looks at.
 type watched struct {
 	t     *testing.T
 	admin string
 	logs  *observer.ObservedLogs
 }
 
+// startWatched starts one without Kafka.
 func startWatched(t *testing.T, settings ...string) *watched {
-	cfg := podSettings(t, append(settings, "UPSTREAM_BROKERS=127.0.0.1:1")...)
+	return startWatchedBefore(t, "127.0.0.1:1", settings...)
+}
+
+func startWatchedBefore(t *testing.T, broker string, settings ...string) *watched {
+	cfg := podSettings(t, append(settings, "UPSTREAM_BROKERS="+broker)...)
 	core, logs := observer.New(zap.InfoLevel)
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)

@@ -152,11 +152,14 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 	warnOfPod(page, log)
 	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, page, log)
 	letters.follow(cfg.IdempotencyKeys)
+	conflicts := &conflictWatches{cluster: cluster, keys: settings.Keys, page: health}
+	conflicts.follow(quit, cfg.IdempotencyKeys)
 	useRules := func(rules config.KeyRules) {
 		p.SetKeyRules(keyRules(rules))
 		health.AcceptConflicts(acceptingConflicts(rules))
 		warnOfOwnIDs(cfg, rules, page, log)
 		letters.follow(rules)
+		conflicts.follow(quit, rules)
 	}
 	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: page, log: log, use: useRules})
 	if cfg.HasKeyRules() {

@@ -291,7 +291,55 @@ tests:
           - exp_labels: {severity: warning, namespace: pay, pod: a}
             exp_annotations:
               summary: A client of pay/a sends new content under old keys
-              description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own. If the rule has dead-letter= and compare=, 'oncegate restore --topic TOPIC --conflicts --dry-run' shows those that the topic lacks. Unless one was sent again with another id, put it back with --id and its id instead of --dry-run.
+              description: These messages were acknowledged and not stored. The pod's status page and its log name the client, and say what to do.
+
+  - name: an open conflict gives a fleet one alert, and hides no other cause
+    interval: 1m
+    input_series:
+      - series: oncegate_open_conflicts{namespace="pay", pod="a", rule="payments json:id"}
+        values: 0x4 2x9 0x20
+      - series: oncegate_verdict{namespace="pay", pod="a", level="protected"}
+        values: 1x4 0x9 1x20
+      - series: oncegate_only_open_conflicts{namespace="pay", pod="a"}
+        values: 0x4 1x9 0x20
+      - series: oncegate_keys_reused_total{namespace="pay", pod="a"}
+        values: 0x4 2x30
+      - series: oncegate_rule_conflicts_total{namespace="pay", pod="a", rule="payments json:id"}
+        values: 0x4 2x30
+      - series: oncegate_open_conflicts{namespace="pay", pod="b", rule="payments json:id"}
+        values: 0x4 2x9 0x20
+      - series: oncegate_verdict{namespace="pay", pod="b", level="protected"}
+        values: 1x4 0x9 1x20
+      - series: oncegate_only_open_conflicts{namespace="pay", pod="b"}
+        values: 0x35
+      - series: oncegate_keys_reused_total{namespace="pay", pod="b"}
+        values: 0x4 2x30
+      - series: oncegate_rule_conflicts_total{namespace="pay", pod="b", rule="mails json:id"}
+        values: 0x4 2x30
+    alert_rule_test:
+      - alertname: OncegateOpenConflicts
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: pay, rule: "payments json:id"}
+            exp_annotations:
+              summary: "Conflicts of the rule payments json:id in pay wait for a decision: 2"
+              description: These messages were acknowledged and not stored, since their id was known. Run 'oncegate check kafka' in the Oncegate container of any pod with this rule. It names the next command. The alert ends with the last decision.
+      - alertname: OncegateOpenConflicts
+        eval_time: 15m
+      - alertname: OncegateNotProtected
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: pay, pod: b}
+            exp_annotations:
+              summary: The verdict of pay/b is no longer Protected
+              description: Writes fail, or messages may be lost or stored twice. The pod's status page and its log say why, and what to do.
+      - alertname: OncegateKeysReused
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: pay, pod: b}
+            exp_annotations:
+              summary: A client of pay/b sends new content under old keys
+              description: These messages were acknowledged and not stored. The pod's status page and its log name the client, and say what to do.
 
   - name: a rule finds no ids
     interval: 1m

@@ -14,6 +14,7 @@ groups:
       - alert: OncegateNotProtected
         expr: |
           min by (namespace, pod) (oncegate_verdict{level="protected"}) == 0
+            unless on (namespace, pod) oncegate_only_open_conflicts == 1
         for: 2m
         labels:
           severity: warning
@@ -135,14 +136,28 @@ groups:
         annotations:
           summary: IDEMPOTENCY_STORE of {{ $labels.namespace }}/{{ $labels.pod }} has lost keys
           description: Some messages that come again may be stored twice. Let the store write its data to disk, and find out why it was restarted or replaced.
+      - alert: OncegateOpenConflicts
+        expr: |
+          max by (namespace, rule) (oncegate_open_conflicts) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Conflicts of the rule {{ $labels.rule }} in {{ $labels.namespace }} wait for a decision: {{ $value }}"
+          description: These messages were acknowledged and not stored, since their id was known. Run 'oncegate check kafka' in the Oncegate container of any pod with this rule. It names the next command. The alert ends with the last decision.
+      # It leaves out a pod whose conflicts are all of rules that OncegateOpenConflicts covers.
       - alert: OncegateKeysReused
         expr: |
           sum by (namespace, pod) (increase(oncegate_keys_reused_total[15m])) > 0
+            unless on (namespace, pod) (
+              oncegate_open_conflicts unless on (namespace, pod) (
+                increase(oncegate_rule_conflicts_total[15m]) > 0 unless on (namespace, pod, rule) oncegate_open_conflicts
+              )
+            )
         labels:
           severity: warning
         annotations:
           summary: A client of {{ $labels.namespace }}/{{ $labels.pod }} sends new content under old keys
-          description: These messages are answered as stored, and left out. The log names the client. Give each message a key of its own. If the rule has dead-letter= and compare=, 'oncegate restore --topic TOPIC --conflicts --dry-run' shows those that the topic lacks. Unless one was sent again with another id, put it back with --id and its id instead of --dry-run.
+          description: These messages were acknowledged and not stored. The pod's status page and its log name the client, and say what to do.
       - alert: OncegateRuleSuspect
         expr: |
           max by (namespace, pod, rule, why) (oncegate_rule_suspect) > 0

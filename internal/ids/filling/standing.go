@@ -70,6 +70,7 @@ const LossShownFor = 24 * time.Hour
 type doubt struct {
 	topic string
 	kind  *notice.Kind
+	at    int64 // for a log that has gone back: when that was noticed
 }
 
 // doubts returns the notices that hold now.
@@ -79,13 +80,13 @@ func (f *Filler) doubts() map[doubt]bool {
 	all := make(map[doubt]bool)
 	for _, t := range f.topics {
 		if t.isSpoiled {
-			all[doubt{t.Name, notice.EntriesOfOthers}] = true
+			all[doubt{t.Name, notice.EntriesOfOthers, 0}] = true
 		}
 		if t.behindSince != 0 && now()-t.behindSince > refill.MaxWait {
-			all[doubt{t.Name, notice.FillingBehind}] = true
+			all[doubt{t.Name, notice.FillingBehind, 0}] = true
 		}
 		if now()-t.wentBackAt < LossShownFor.Milliseconds() {
-			all[doubt{t.Name, notice.LogIsShorter}] = true
+			all[doubt{t.Name, notice.LogIsShorter, t.wentBackAt}] = true
 		}
 	}
 	return all
@@ -94,15 +95,24 @@ func (f *Filler) doubts() map[doubt]bool {
 // showDoubts logs what has changed. A topic's own goroutine can't, since a quota may hold it in a Fetch.
 func (f *Filler) showDoubts() {
 	all := f.doubts()
-	for d := range all {
-		if !f.shown[d] {
-			d.kind.Log(f.log, zap.String("topic", d.topic), zap.String("remedy", d.kind.Remedy))
-		}
-	}
 	for d := range f.shown {
 		if !all[d] {
 			f.log.Info("a warning about a topic's ids no longer holds", zap.String("topic", d.topic), zap.String("warning", d.kind.Text), d.kind.Ended())
 		}
 	}
+	for d := range all { // after the endings, since one may replace another
+		if !f.shown[d] {
+			d.kind.Log(f.log, d.fields()...)
+		}
+	}
 	f.shown = all
+}
+
+func (d doubt) fields() []zap.Field {
+	fields := []zap.Field{zap.String("topic", d.topic), zap.String("remedy", d.kind.Remedy)}
+	if d.at == 0 {
+		return fields
+	}
+	at := time.UnixMilli(d.at).UTC()
+	return append(fields, zap.String("noticed_at", at.Format(time.RFC3339)), zap.Time("ends_at", at.Add(LossShownFor)))
 }

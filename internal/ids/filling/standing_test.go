@@ -20,7 +20,11 @@ const only = "000" // the topic of a fleet that has one
 func expectDoubt(t *testing.T, when string, kind *notice.Kind, want bool, pods ...*Filler) {
 	t.Helper()
 	for i, pod := range pods {
-		if got := pod.doubts()[doubt{only, kind}]; got != want {
+		got := false
+		for d := range pod.doubts() {
+			got = got || d.topic == only && d.kind == kind
+		}
+		if got != want {
 			t.Errorf("%s: pod %d has the notice: %v", when, i, got)
 		}
 	}

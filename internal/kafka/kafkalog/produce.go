@@ -7,9 +7,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Produce writes batches to partitions of the reader's topic, with acks=all. It returns the error code for each partition that
+// Answer is the answer for one batch.
+type Answer struct {
+	Code   int16
+	Offset int64
+}
+
+// Produce writes batches to partitions of the reader's topic, with acks=all. It returns the answer for each partition that
 // the response has. It is for dead letters; the batches of clients go through proxy/internal/writer.
-func (r *Reader) Produce(ctx context.Context, batches []kmsg.ProduceRequestTopicPartition) (codes map[int32]int16, _ error) {
+func (r *Reader) Produce(ctx context.Context, batches []kmsg.ProduceRequestTopicPartition) (answers map[int32]Answer, _ error) {
 	version, err := r.produceVersion(ctx)
 	if err != nil {
 		return nil, err
@@ -18,13 +24,13 @@ func (r *Reader) Produce(ctx context.Context, batches []kmsg.ProduceRequestTopic
 	if err != nil {
 		return nil, err
 	}
-	codes = make(map[int32]int16)
+	answers = make(map[int32]Answer)
 	for _, t := range resp.(*kmsg.ProduceResponse).Topics {
 		for _, p := range t.Partitions {
-			codes[p.Partition] = p.ErrorCode
+			answers[p.Partition] = Answer{p.ErrorCode, p.BaseOffset}
 		}
 	}
-	return codes, nil
+	return answers, nil
 }
 
 // produceVersion returns the version of Produce for the connection.

@@ -62,7 +62,7 @@ var endWords = map[End]string{
 
 // The reference has each kind's level and end. So no change of these goes unnoticed.
 func TestTheReferenceHasEachKind(t *testing.T) {
-	sections := []Section{aboutBrokers, aboutClients, aboutRetries, aboutRules, aboutRepeats, aboutIDs, aboutStore, aboutState, aboutSettings}
+	sections := []Section{aboutBrokers, aboutClients, aboutRetries, aboutRules, aboutRepeats, aboutMissing, aboutIDs, aboutStore, aboutState, aboutSettings}
 	var page strings.Builder
 	for _, section := range sections {
 		fmt.Fprintf(&page, "## %s\n\n| message | on the status page | what to do |\n|---|---|---|\n", section)

@@ -22,7 +22,7 @@ var (
 		Level: MayBeLost,
 		Ends:  RuleChanged | QuietDay,
 		Cause: OfRepeats,
-		Help:  "These are [conflicts](rules.md#conflicts). If they are different messages, give each its own id. If they are repeats with a new time, add `compare=`",
+		Help:  "These are [conflicts](rules.md#conflicts). If they are different messages, give each its own id. If they are repeats with a new time, add `compare=`. Where conflicts [stay open](../skipped.md#open-conflicts), this notice also ends with the last decision",
 	})
 	ConflictsObserved = aboutRepeats.declare(Kind{
 		Text:  "many messages of a rule have a known id but other content, and enforce would not store them",
@@ -69,24 +69,6 @@ var (
 		Level:  MayBeLost,
 		Ends:   QuietDay,
 		Help:   "Oncegate [needs the original](rules.md#conflicts) after a change of `compare=`, or after a race. It was deleted, its offset is unknown, READ is missing, or Kafka was too slow. A dry run of `oncegate restore` shows whether the message was a conflict",
-	})
-	LogWentBack = aboutRepeats.declare(Kind{
-		Text:         "Kafka has lost stored messages of a topic while their ids are still known, so they are skipped when they are sent again",
-		Remedy:       "follow docs/troubleshooting.md#after-a-disaster: send them again, and then put them back from the dead-letter topic, beginning with 'oncegate restore --topic TOPIC --by IDENTITY --since TIME --dry-run'",
-		Level:        MayBeLost,
-		Ends:         QuietDay,
-		Cause:        OfLostRecords,
-		NeedsEnforce: true,
-		Help:         "The log has gone back, as after an unclean election or a restored disk. Follow [these steps](../troubleshooting.md#after-a-disaster)",
-	})
-	LogIsShorter = aboutRepeats.declare(Kind{
-		Text:         "a topic's log has gone back within the last day, but the ids of its lost messages are still known, so they are skipped when they are sent again",
-		Remedy:       LogWentBack.Remedy,
-		Level:        MayBeLost,
-		Ends:         CauseIsGone, // the store keeps the day, so that a restart neither ends it nor begins it anew
-		Cause:        OfLostRecords,
-		NeedsEnforce: true,
-		Help:         LogWentBack.Help,
 	})
 	RepeatOfDeleted = aboutRepeats.declare(Kind{
 		Text:   "a client sent a message again that Kafka has deleted; its id is still known, so it is acknowledged and not stored",

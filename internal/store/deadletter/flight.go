@@ -35,13 +35,13 @@ func (p *Producer) launch(req *outbox.Request[*identity.Record]) {
 	p.flights[req.Leader] = f
 	p.running.Go(func() {
 		defer cancel()
-		codes, err := p.produce(ctx, f)
-		p.change(func() { p.land(f, codes, err) })
+		answers, err := p.produce(ctx, f)
+		p.change(func() { p.land(f, answers, err) })
 	})
 }
 
-// produce sends a request, and returns the error code for each of its partitions.
-func (p *Producer) produce(ctx context.Context, f *flight) (codes map[int32]int16, err error) {
+// produce sends a request, and returns the answer for each of its partitions.
+func (p *Producer) produce(ctx context.Context, f *flight) (answers map[int32]kafkalog.Answer, err error) {
 	err = kafkalog.RunAt(ctx, &p.client, p.brokers, p.topic, f.Leader, func(leader *kafkalog.Reader) error {
 		var all []kmsg.ProduceRequestTopicPartition
 		for _, b := range f.Batches {
@@ -55,28 +55,29 @@ func (p *Producer) produce(ctx context.Context, f *flight) (codes map[int32]int1
 			}
 			all = append(all, kmsg.ProduceRequestTopicPartition{Partition: b.Partition, Records: batch})
 		}
-		codes, err = leader.Produce(ctx, all)
+		answers, err = leader.Produce(ctx, all)
 		return err
 	})
-	return codes, err
+	return answers, err
 }
 
 // land gives the outbox the result of a request. The caller holds p.mu.
-func (p *Producer) land(f *flight, codes map[int32]int16, err error) {
+func (p *Producer) land(f *flight, answers map[int32]kafkalog.Answer, err error) {
 	delete(p.flights, f.Leader)
 	p.lastTook[f.Leader] = time.Since(f.sentAt)
 	for _, b := range f.Batches {
-		code, isAnswered := codes[b.Partition]
+		answer, isAnswered := answers[b.Partition]
 		switch {
 		case err != nil:
 			p.outbox.Lost(&b, err)
 		case !isAnswered:
 			p.outbox.Lost(&b, sarama.ErrIncompleteResponse)
 		default:
-			p.outbox.Answered(&b, code, kafkaerr.FromCode(code), p.now())
+			p.outbox.Answered(&b, answer.Code, kafkaerr.FromCode(answer.Code), p.now())
 		}
-		if isAnswered && code == wire.None {
+		if isAnswered && answer.Code == wire.None {
 			p.stored.Note()
+			p.ends[b.Partition] = answer.Offset + int64(len(b.Messages))
 		}
 	}
 	if isLacking(err) { // no retry helps

@@ -61,6 +61,9 @@ func (l *Letter) wrapWith(names *[len(addedHeaders)]string) identity.Record {
 	return r
 }
 
+// isMarked returns Letter.Differs for a result of wrap.
+func isMarked(m Message) bool { return string(m.Headers[len(m.Headers)-1].Value) == "true" }
+
 func appendHeaders(all []identity.Header, names, values []string) []identity.Header {
 	for i, name := range names {
 		all = append(all, identity.Header{Name: []byte(name), Value: []byte(values[i])})

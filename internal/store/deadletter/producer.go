@@ -70,6 +70,7 @@ type Producer struct {
 	leaders     leaders.Topic
 	flights     map[string]*flight       // by the leader's address
 	lastTook    map[string]time.Duration // the same for the time of the last request
+	ends        map[int32]int64          // by partition: the offset after its last stored batch
 	isLingering bool
 	isFollowing bool // followLeaders runs
 }
@@ -106,6 +107,7 @@ func (k Kafka) producer(ctx context.Context, t topicInfo, cfg outbox.Config, sto
 		trouble:    make(chan struct{}, 1),
 		outbox:     outbox.New[*identity.Record](cfg, len(found.Leaders)),
 		flights:    make(map[string]*flight),
+		ends:       make(map[int32]int64),
 		lastTook:   make(map[string]time.Duration),
 	}
 	if cfg.IsIdempotent {
@@ -201,6 +203,13 @@ func (p *Producer) change(f func()) {
 		default:
 		}
 	}
+}
+
+// endOf returns an offset behind all that this producer has written to a partition.
+func (p *Producer) endOf(partition int32) int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.ends[partition]
 }
 
 // now returns the outbox's time.

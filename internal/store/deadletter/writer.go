@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"sync"
 	"time"
 
@@ -138,8 +139,7 @@ func (w *Writer) write(ctx context.Context, topic string, all []Message) error {
 	switch {
 	case err == nil:
 		if len(all) > 0 {
-			first, _ := Unwrap(all[0].Record)
-			w.counts.AddWritten(counts.LetterSource{RuleTopic: counts.RuleTopic{Rule: first.Rule, Topic: first.Topic}, DeadLetter: topic}, len(all))
+			w.count(topic, all, l.endOf(all[0].Partition))
 		}
 		w.logResult(box, topic, nil)
 		return nil
@@ -153,6 +153,15 @@ func (w *Writer) write(ctx context.Context, topic string, all []Message) error {
 	w.counts.Failed.Add(uint64(len(all)))
 	w.logResult(box, topic, err)
 	return err
+}
+
+// count counts some stored letters of one partition, which lie before end.
+func (w *Writer) count(topic string, all []Message, end int64) {
+	first, _ := Unwrap(all[0].Record)
+	w.counts.AddWritten(counts.LetterSource{RuleTopic: counts.RuleTopic{Rule: first.Rule, Topic: first.Topic}, DeadLetter: topic}, len(all))
+	if slices.ContainsFunc(all, isMarked) {
+		w.counts.Marked.NoteWritten(first.Topic, counts.LetterPartition{DeadLetter: topic, Partition: all[0].Partition}, end)
+	}
 }
 
 func (l *lease) deliver(ctx context.Context, all []Message) error {

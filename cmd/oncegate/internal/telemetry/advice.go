@@ -25,8 +25,14 @@ func (s *status) advise(one *sign) {
 	}
 	if one.isPast {
 		if one.level == notice.MayBeLost {
-			one.remedy = "if they were messages of their own, look for them in the rule's dead-letter topic: with the command under the rule, " +
-				"or with 'oncegate restore --topic TOPIC --conflicts --dry-run'. " + putBackAdvice + ". Without such a topic, send those again that nobody has sent again yet"
+			one.remedy = "if they were messages of their own, put them back or send them again (" + notice.SkippedGuide + ")"
+		}
+		return
+	}
+	if one.kind == notice.OpenConflicts {
+		one.logged, one.remedy = one.kind.Text, decideAdvice
+		if r != nil {
+			one.what += ": a known id but another " + r.Rule.Compare
 		}
 		return
 	}
@@ -35,10 +41,10 @@ func (s *status) advise(one *sign) {
 	}
 	one.Detail = ""
 	found := s.conflicts.Of(counts.RuleTopic{Rule: r.Name, Topic: one.Topic})
-	content, ifRepeats := "other content"+howTheyDiffer(found), "add conflict=drop to the rule, or name what must be equal with compare="
+	content := "other content" + howTheyDiffer(found)
 	onlyRetimed := found.OnlyRetimed()
 	if r.Rule.Compare != "" { // the user has said which differences count, and a time may be one
-		content, ifRepeats, onlyRetimed = "another "+r.Rule.Compare, "remove the parts that change from compare=", false
+		content, onlyRetimed = "another "+r.Rule.Compare, false
 	}
 	share := func(repeats uint64) string { // the counts may be from a time when the rule had another mode
 		all := r.Stored + r.LeftOut + r.Repeated + r.NoID + r.Rejected
@@ -65,25 +71,22 @@ func (s *status) advise(one *sign) {
 		one.level = notice.Info
 		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + findIDAdvice(one.Topic)
 	case r.Rule.DeadLetter != "" && r.Rule.Compare != "":
-		one.remedy = fmt.Sprintf("they are kept in %s. 'oncegate restore --topic %s --conflicts --dry-run' tells which are still missing. "+
-			"So does the command under the rule. "+putBackAdvice+". Give each message its own id. "+
-			"If they are repeats, %s", r.Rule.DeadLetter, one.Topic, ifRepeats)
+		one.remedy = decideAdvice
 	case r.Rule.DeadLetter != "":
-		one.remedy = fmt.Sprintf("they are kept in %s. Name what must be equal in a true repeat with compare=. Or, if the id is wrong, correct the rule: %s. "+
-			"After the first change, 'oncegate restore --topic %s --conflicts --dry-run' tells which are still missing. After the second, use its --by instead of --conflicts. "+
-			putBackAdvice, r.Rule.DeadLetter, findIDAdvice(one.Topic), one.Topic)
+		one.remedy = "they are kept in " + r.Rule.DeadLetter + ". Add compare= to the rule, and 'oncegate restore' can tell them from repeats. " + wrongIDAdvice
+	case r.Rule.Compare != "":
+		one.remedy = "if they are repeats, remove the parts that change from compare=. Otherwise " + lostAdvice
 	default:
-		one.remedy = fmt.Sprintf("if they are messages of their own, they are lost and must be sent again, unless their sender has done that with a new id. To keep further ones, add dead-letter=TOPIC now. "+
-			"Or stop idempotent producers first, since they can get a fatal error, and change enforce to observe. Then correct the rule: %s. "+
-			"If they are repeats, %s", findIDAdvice(one.Topic), ifRepeats)
-	}
-	if one.level == notice.MayBeLost { // the page does not read the topic, so it can't see that a message is back
-		one.remedy += fmt.Sprintf(". This notice stays when they are back. It ends %.0f hours after the last conflict, or when the rule changes or Oncegate restarts", lossShownFor.Hours())
+		one.remedy = "if they are repeats, name what must be equal with compare=. Otherwise " + lostAdvice
 	}
 }
 
-// putBackAdvice follows a dry run.
-const putBackAdvice = "Unless one was sent again with another id, put it back: replace --dry-run by --id and its id"
+const (
+	// The page has the whole command under the rule, where it can be copied.
+	decideAdvice  = "run the dry run under the rule, which says how to put each back or dismiss it. " + wrongIDAdvice
+	lostAdvice    = "they are lost: add dead-letter=TOPIC to keep further ones (" + notice.SkippedGuide + ")"
+	wrongIDAdvice = "If the rule has the wrong id, more is missing: correct it, and restore with --by (" + notice.SkippedGuide + ")"
+)
 
 func findIDAdvice(topic string) string {
 	return "'oncegate audit --topic " + topic + " --suggest' looks for a better id"

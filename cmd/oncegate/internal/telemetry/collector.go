@@ -18,7 +18,8 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	now := reading{
 		version:    c.version,
-		verdict:    c.status.verdict(),
+		notices:    c.status.currentNotices(),
+		openOf:     c.openOf,
 		upstream:   c.cluster.Err(),
 		stats:      c.proxy.Stats(),
 		messages:   messagesOf(c.proxy),

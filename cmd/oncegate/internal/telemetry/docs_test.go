@@ -54,7 +54,8 @@ func TestLabelsAreBounded(t *testing.T) {
 			t.Errorf("%s is incomplete", m.name)
 		}
 	}
-	r := newRig(t, withRules(byID))
+	r := newRig(t, withRules(deciding))
+	r.counted(0, 0)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(&collector{r.server})
 	families, err := registry.Gather()

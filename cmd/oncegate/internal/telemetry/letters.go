@@ -21,6 +21,8 @@ type DeadLetters struct {
 	// Restore has the dry runs that tell which are missing, for the first topics. It is empty without a conflict or a
 	// corrected identity. No command writes, since a sender may have sent its message again with a new id.
 	Restore []string `json:"restore"`
+	// OpenConflicts is the metric open_conflicts, or null if that is absent.
+	OpenConflicts *int `json:"open_conflicts"`
 }
 
 const maxRestoreCommands = 5
@@ -37,41 +39,61 @@ func addDeadLetters(list []Rule, v *scene, written map[counts.LetterSource]uint6
 			continue
 		}
 		letters := &DeadLetters{Topic: rule.Rule.DeadLetter, Restore: []string{}}
+		if open := v.open[rule.Name]; open != nil {
+			letters.OpenConflicts = &open.Open
+			for _, topic := range open.Topics { // any Oncegate may have skipped them
+				letters.addCommand(commandForConflicts(rule, topic, prefix, broker))
+			}
+		}
 		for _, from := range sources {
 			if from.DeadLetter != letters.Topic || v.ruleOf(from.Topic) != rule {
 				continue
 			}
 			letters.Written += written[from]
-			command := restoreCommand(rule, from, prefix, broker)
-			if command != "" && !slices.Contains(letters.Restore, command) && len(letters.Restore) < maxRestoreCommands {
-				letters.Restore = append(letters.Restore, command)
+			if identityOf(from.Rule) != identityOf(rule.Name) {
+				letters.addCommand(commandAfterCorrection(rule, from.Topic, prefix, broker))
+			} else if rule.Conflicts > 0 && rule.Rule.Compare != "" {
+				letters.addCommand(commandForConflicts(rule, from.Topic, prefix, broker))
 			}
 		}
 		list[i].DeadLetters = letters
 	}
 }
 
-// restoreCommand returns the dry run for the messages that are missing among these dead letters. It
-// returns "" if none is known to be missing, or if nothing tells them from true repeats.
-func restoreCommand(rule *proxy.RuleState, from counts.LetterSource, prefix, broker string) string {
-	command := prefix + fmt.Sprintf("oncegate restore --brokers %s --dead-letter %s --topic %s", printable.ShellWord(broker), from.DeadLetter, printable.ShellWord(from.Topic))
-	identity := identityOf(rule.Name)
-	if identityOf(from.Rule) != identity { // the rule has been corrected
-		// By their content, true repeats with a new time would look missing, too.
-		if parts := strings.Split(identity, "+"); slices.Contains(parts, "content") || slices.Contains(parts, "key") {
-			return ""
-		}
-		return command + " --by " + printable.ShellWord(identity) + " --dry-run"
+func (l *DeadLetters) addCommand(command string) {
+	if command != "" && !slices.Contains(l.Restore, command) && len(l.Restore) < maxRestoreCommands {
+		l.Restore = append(l.Restore, command)
 	}
-	if rule.Conflicts == 0 || rule.Rule.Compare == "" {
+}
+
+func restoreCommand(rule *proxy.RuleState, topic, prefix, broker string) string {
+	return prefix + fmt.Sprintf("oncegate restore --brokers %s --dead-letter %s --topic %s", printable.ShellWord(broker), rule.Rule.DeadLetter, printable.ShellWord(topic))
+}
+
+// commandAfterCorrection returns the dry run for what an earlier identity has skipped, or "" if nothing tells that from true repeats.
+func commandAfterCorrection(rule *proxy.RuleState, topic, prefix, broker string) string {
+	identity := identityOf(rule.Name)
+	// By their content, true repeats with a new time would look missing, too.
+	if parts := strings.Split(identity, "+"); slices.Contains(parts, "content") || slices.Contains(parts, "key") {
 		return ""
 	}
-	// The command has the rule in front, so that it also works outside Oncegate's environment.
-	text := fmt.Sprintf("%s %s enforce compare=%s window=%s dead-letter=%s", from.Topic, identity, rule.Rule.Compare, config.FormatDuration(rule.Window), from.DeadLetter)
+	return withRule(rule, topic, restoreCommand(rule, topic, prefix, broker)+" --by "+printable.ShellWord(identity)+" --dry-run")
+}
+
+func commandForConflicts(rule *proxy.RuleState, topic, prefix, broker string) string {
+	return withRule(rule, topic, restoreCommand(rule, topic, prefix, broker)+" --conflicts --dry-run")
+}
+
+// withRule puts a rule with compare= in front of a command. Then that knows conflicts and decisions outside Oncegate's environment, too.
+func withRule(rule *proxy.RuleState, topic, command string) string {
+	if rule.Rule.Compare == "" {
+		return command
+	}
+	text := fmt.Sprintf("%s %s enforce compare=%s window=%s dead-letter=%s", topic, identityOf(rule.Name), rule.Rule.Compare, config.FormatDuration(rule.Window), rule.Rule.DeadLetter)
 	if rule.Rule.Precaution == "on" { // or a conflict could replace a newer value
 		text += " precaution=on"
 	}
-	return "IDEMPOTENCY_KEYS=" + printable.ShellWord(text) + " " + command + " --conflicts --dry-run"
+	return "IDEMPOTENCY_KEYS=" + printable.ShellWord(text) + " " + command
 }
 
 // identityOf returns the identity in a rule's name.

@@ -92,6 +92,9 @@ func (l *logLine) sign(k *notice.Kind, about logSubject) sign {
 	fact, advice, _ := strings.Cut(shortened(l.message), "; ")
 	one := newSign(k, Subject{})
 	one.what, one.since, one.last = fact, l.at, l.at
+	if at, err := time.Parse(time.RFC3339, l.text("noticed_at")); err == nil { // perhaps by another process
+		one.since, one.last = at, at
+	}
 	if one.remedy == "" {
 		one.remedy = advice
 	}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
+	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
-	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -40,7 +40,8 @@ type emitFunc func(v float64, labels ...string)
 // reading is what one scrape reads.
 type reading struct {
 	version            string
-	verdict            notice.Level
+	notices            []Notice
+	openOf             func(rule string) *ledger.Tally
 	upstream           error
 	stats              *stats.Counters
 	messages           Messages

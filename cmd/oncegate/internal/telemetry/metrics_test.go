@@ -324,6 +324,7 @@ func TestEveryMetricMoves(t *testing.T) {
 		{"dead letters", deadLetters, func(c *proxy.Config) {
 			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent, DeadLetter: "left-out"}}, Window: time.Hour, Bytes: 1000}
 		}},
+		{"an open conflict", func(r *rig) { r.counted(1, 1) }, withRules(deciding)},
 		{"strangers", strangers, func(c *proxy.Config) { c.MaxConnections = 1 }},
 		{"used up", usedUp, func(c *proxy.Config) { c.MaxFrame, c.MemoryBudget = 64<<10, 64<<10 }},
 		{"acks=1", acksOne, nil},

@@ -21,6 +21,8 @@ type Notice struct {
 	Last   time.Time    `json:"last"` // when the cause was last seen
 	For    []Subject    `json:"for"`  // empty if it concerns all
 	More   bool         `json:"more"` // it also concerns others
+
+	kind *notice.Kind // that gives it its text
 }
 
 // Subject is a client or topic that a notice concerns. Each field may be empty.
@@ -67,7 +69,7 @@ func (s *status) signs(v *scene) []sign {
 		one.last, one.ruleChanged = s.proxy.Stats().Messages.Sightings.Of(concern).Last()
 		all = append(all, one)
 	}
-	all = slices.Concat(all, s.Warnings.signs(v.now), s.outages(v), differingRepeats(v, s.conflicts.Repeats()))
+	all = slices.Concat(s.withoutDecided(v, all), s.countedConflicts(v), s.Warnings.signs(v.now), s.outages(v), differingRepeats(v, s.conflicts.Repeats()))
 	for i := range all {
 		one := &all[i]
 		one.logged, one.rule = one.what, v.ruleOf(one.Topic)
@@ -81,6 +83,7 @@ func (s *status) signs(v *scene) []sign {
 		s.advise(one)
 	}
 	blameRaisedAcks(all)
+	adviseOnLosses(all)
 	return append(all, failingWrites(v, all)...)
 }
 
@@ -89,8 +92,8 @@ func merge(all []sign, past bool) []Notice {
 	all = slices.DeleteFunc(slices.Clone(all), func(s sign) bool { return s.isPast != past })
 	sorting.Sort(all, func(a, b sign) int { return cmp.Or(a.level.Rank()-b.level.Rank(), a.kind.Index()-b.kind.Index()) })
 	type key struct {
-		cause              notice.Cause
-		rule, what, remedy string
+		cause                     notice.Cause
+		rule, topic, what, remedy string
 	}
 	list, index := []Notice{}, make(map[key]int)
 	for i := range all {
@@ -103,13 +106,16 @@ func merge(all []sign, past bool) []Notice {
 		if s.rule != nil && (s.cause == notice.OfRepeats || s.cause == notice.OfMissingIDs) {
 			byCause.rule = s.rule.Name
 		}
+		if s.cause == notice.OfLostRecords { // each has its own command
+			byCause.topic = s.Topic
+		}
 		at, known := index[byCause]
 		if !known {
 			at, known = index[byText]
 		}
 		if !known {
 			at = len(list)
-			list = append(list, Notice{Level: s.level, What: s.what, Remedy: s.remedy, Also: []string{}, Since: s.since, For: []Subject{}})
+			list = append(list, Notice{Level: s.level, What: s.what, Remedy: s.remedy, Also: []string{}, Since: s.since, For: []Subject{}, kind: s.kind})
 			index[byText] = at
 		}
 		index[byCause] = at

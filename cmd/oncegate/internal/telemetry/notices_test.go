@@ -115,7 +115,7 @@ func TestAWrongRuleDiffersFromRepeatsWithANewTime(t *testing.T) {
 
 	wrong := newPageWith(t, byField("order"))
 	wrong.twice(payments(0, 0), payments(50, 1))
-	s := wrong.await(notice.MayBeLost, "skipped 20 conflicts among its 40", "the stored ones in json:id", "add dead-letter=TOPIC", "stop idempotent producers first", "shop")
+	s := wrong.await(notice.MayBeLost, "skipped 20 conflicts among its 40", "the stored ones in json:id", "add dead-letter=TOPIC", notice.SkippedGuide, "shop")
 	if _, text := wrong.get("/api/state"); strings.Contains(text, "secret") || len(s.Notices[0].Also) != 2 {
 		t.Errorf("the page has %s", text)
 	}

@@ -34,6 +34,17 @@ var ruleMetrics = []metric{
 		values: eachRule(func(r *proxy.RuleState, emit emitFunc) { emit(float64(r.Conflicts), r.Name) }),
 	},
 	{
+		name: "open_conflicts", kind: gauge, labels: []string{"rule"},
+		help: "Skipped conflicts that wait for a decision, for a rule with compare= and dead-letter=. All its Oncegates report the same, so take the maximum. 10001 stands for any higher number. If they can't be counted, it keeps a value above 0, and is otherwise absent.",
+		values: func(r *reading, emit emitFunc) {
+			for _, rule := range r.rules {
+				if tally := r.openOf(rule.Name); tally != nil {
+					emit(float64(tally.Open), rule.Name)
+				}
+			}
+		},
+	},
+	{
 		name: "rule_suspect", kind: gauge, labels: []string{"rule", "why"},
 		help: "1 while a rule is probably wrong, else 0. no_ids: most of its newest messages have no id; conflicts: many of them conflict.",
 		values: eachRule(func(r *proxy.RuleState, emit emitFunc) {

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"time"
 
+	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
@@ -15,6 +16,7 @@ type scene struct {
 	keys     keyed.Stats
 	rules    []proxy.RuleState
 	failures map[counts.Target]counts.Failure
+	open     map[string]*ledger.Tally // by rule; see Server.openOf
 
 	producers []proxy.ProducerState // must not be changed
 	more      bool                  // there are further producers
@@ -29,6 +31,10 @@ func (s *status) look(producers []proxy.ProducerState, more bool, listedAt time.
 	v := &scene{keys: s.proxy.KeyStats(), rules: s.proxy.RuleStates(), failures: s.proxy.Stats().Messages.Failures.All()}
 	v.producers, v.more, v.listedAt = producers, more, listedAt
 	v.now = time.Now()
+	v.open = make(map[string]*ledger.Tally)
+	for _, rule := range v.rules {
+		v.open[rule.Name] = s.openOf(rule.Name)
+	}
 	v.index()
 	return v
 }

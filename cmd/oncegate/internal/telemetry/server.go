@@ -33,6 +33,7 @@ type Server struct {
 	CommandPrefix     string             // the settings that a command on the page needs to reach Kafka, for a shell
 
 	acceptingRules atomic.Pointer[[]string] // see AcceptConflicts
+	openConflicts  atomic.Pointer[map[string]*OpenConflicts]
 
 	status     *status
 	mux        *http.ServeMux

@@ -25,9 +25,9 @@ func verdictOf(notices []Notice) Verdict {
 	return worst
 }
 
-// verdict returns the level that the page would show now. It is called at each scrape, so it lists the producers, which
+// currentNotices returns the notices that the page would show now. It is called at each scrape, so it lists the producers, which
 // may be many thousands, only if the verdict depends on them.
-func (s *status) verdict() notice.Level {
+func (s *status) currentNotices() []Notice {
 	endsWithClient := func(n proxy.Notice) bool { return notice.Named(n.What).Ends&notice.ClientChanged != 0 }
 	isInTrouble := func(b proxy.Broker) bool { return b.Trouble != "" }
 	var v *scene
@@ -36,7 +36,7 @@ func (s *status) verdict() notice.Level {
 	} else {
 		v = s.look(nil, false, time.Time{})
 	}
-	return verdictOf(merge(s.signs(v), false)).Level
+	return merge(s.signs(v), false)
 }
 
 var verdictMetrics = []metric{{
@@ -45,10 +45,14 @@ var verdictMetrics = []metric{{
 	values: func(r *reading, emit emitFunc) {
 		for _, level := range notice.Verdicts {
 			isCurrent := 0.0
-			if level == r.verdict {
+			if level == verdictOf(r.notices).Level {
 				isCurrent = 1
 			}
 			emit(isCurrent, string(level))
 		}
 	},
+}, {
+	name: "only_open_conflicts", kind: gauge,
+	help:   "1 if the verdict would be protected without the open conflicts, else 0. All pods share these, so an alert for each pod can leave them out.",
+	values: func(r *reading, emit emitFunc) { emit(oneIf(isOnlyOpenConflicts(r.notices))) },
 }}

@@ -23,30 +23,24 @@ type reporter struct {
 //
 // It is called for each batch with conflicts, so each result is a constant.
 func conflictAdvice(rule *keyed.Rule) string {
-	const (
-		addCompare    = "if they are repeats that only have a new time or schema, name the other fields with compare= in the rule"
-		narrowCompare = "if they are repeats, remove the parts that change from compare="
-		giveIDs       = ". If they are different messages, give each its own id, or find a unique one with 'oncegate audit --suggest'"
-		observed      = "'oncegate check kafka' names the fields in which they differ: "
-		rejected      = ", or remove conflict=reject"
-		keepThem      = "; and add conflict=reject or dead-letter= to the rule, so that none is lost"
-		restore       = "'oncegate restore --topic TOPIC --conflicts --dry-run' shows those that the topic lacks. Unless one was sent again with another id, put it back: replace --dry-run by --id and its id"
-	)
-	var without, with string // for a rule without compare=, and one with it
+	ifRepeats := "if they are repeats with a new time or schema, name the other fields with compare="
+	if rule.Compare != "" {
+		ifRepeats = "if they are repeats, remove the parts that change from compare="
+	}
+	var step string
 	switch {
 	case rule.Observe:
-		without, with = observed+addCompare+giveIDs, observed+narrowCompare+giveIDs
+		step = "'oncegate check kafka' names the fields in which they differ: " + ifRepeats
 	case rule.RejectConflicts:
-		without, with = addCompare+rejected+giveIDs, narrowCompare+rejected+giveIDs
+		step = ifRepeats + "; otherwise give each its own id"
 	case keyed.DeadLetterOf(rule) == "":
-		without, with = addCompare+giveIDs+keepThem, narrowCompare+giveIDs+keepThem
+		step = ifRepeats + "; otherwise they are lost: add dead-letter= to keep further ones"
+	case rule.Compare == "":
+		step = "add compare= to the rule, and then run 'oncegate check kafka', which says how to put them back"
 	default:
-		without, with = addCompare+giveIDs+". Once the rule has compare=, "+restore, narrowCompare+giveIDs+"; "+restore
+		step = "run 'oncegate check kafka', which says how to put each back or dismiss it"
 	}
-	if rule.Compare == "" {
-		return without
-	}
-	return with
+	return step + " (" + notice.SkippedGuide + ")"
 }
 
 const correctRuleAdvice = "; or correct the rule: 'oncegate check kafka' lists the names in the records, and 'oncegate audit --suggest' finds their id"

@@ -193,6 +193,7 @@ function fillRule(item, [r, inDoubt]) {
     r.conflicts > 0 && `${plural(r.conflicts, 'conflict', 'conflicts')} among them: a known id, but ${r.compare ? 'a difference in the compared parts' : 'other content'}.`,
     ...sampledOf(r.sampled_repeats),
     dead?.written > 0 && `${plural(dead.written, 'skipped message is', 'skipped messages are')} kept in ${dead.topic}.`,
+    Number.isInteger(dead?.open_conflicts) && `Open conflicts: ${dead.open_conflicts > 10000 ? 'more than 10,000' : number(dead.open_conflicts)}.`,
   ].filter(Boolean).join(' '));
   among.className = inDoubt && r.conflicts > 0 ? 'among odd' : 'among';
   put(keys, `Its window is ${length(r.configured_window_seconds)}, and it knows all ids of the last ${length(r.window_seconds)}. `
@@ -207,7 +208,7 @@ function fillRule(item, [r, inDoubt]) {
   fillProgress(filling, r.filling);
   letters.hidden = commands.length === 0;
   put(letters.children[0], commands.some(c => c.endsWith('--conflicts --dry-run'))
-    ? 'This shows the conflicts that the topic lacks. Unless one was sent again with another id, put it back: replace --dry-run by --id and its id.'
+    ? 'This dry run changes nothing. It shows what the topic lacks, and the next commands.'
     : 'This counts the missing messages that the earlier rule has skipped. If none was sent again with another id, run it without --dry-run to put them back.');
   list(letters.children[1], 'command', commands, fillCommand);
 }
@@ -353,8 +354,10 @@ function show(state) {
   showVerdict(state);
   put(get('about'), `${state.version}, started ${ago(now, state.started)}`);
 
+  const mayLack = t.duplicates_stopped > 0 && state.notices.some(n => n.level === 'may_be_lost');
+  get('stopped').classList.toggle('doubted', mayLack);
   put(get('stopped'), number(t.duplicates_stopped));
-  put(get('stopped-detail'), 'messages that Kafka alone would have stored twice');
+  put(get('stopped-detail'), mayLack ? 'skipped as repeats, but some may be missing' : 'messages that Kafka alone would have stored twice');
   put(get('stopped-parts'), partsOfStopped(t.messages));
   put(get('harmless'), harmless(t.messages));
   put(get('protected'), number(t.records_protected));

@@ -1,0 +1,47 @@
+package telemetry
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/internal/report/notice"
+)
+
+// adviseOnLosses tells the signs about a log that went back when they end, and gives them a command that can be pasted.
+func adviseOnLosses(all []sign) {
+	for i := range all {
+		one := &all[i]
+		if one.cause != notice.OfLostRecords {
+			continue
+		}
+		first, last := one.since, one.last
+		for _, other := range all { // they become one notice
+			if other.cause != one.cause || other.Topic != one.Topic || other.isPast != one.isPast {
+				continue
+			}
+			if other.since.Before(first) {
+				first = other.since
+			}
+			if other.last.After(last) {
+				last = other.last
+			}
+		}
+		one.remedy = remedyForLoss(one, first)
+		if !one.isPast {
+			one.what += ". Oncegate can't see when they are back, so this alarm ends at " + inUTC(last.Add(lossShownFor))
+		}
+	}
+}
+
+func remedyForLoss(one *sign, noticedAt time.Time) string {
+	if one.rule == nil || one.rule.Rule.DeadLetter == "" {
+		return "a replay alone is not enough; follow " + notice.LossGuide
+	}
+	// A replay may have come before the loss was noticed. But a lost message whose id is known was stored within the window.
+	since := noticedAt.Add(-one.rule.Window)
+	return fmt.Sprintf("send them again, and then run 'oncegate restore --topic %s --by %s --since %s --dry-run' (%s)",
+		printable.ShellWord(one.Topic), printable.ShellWord(identityOf(one.rule.Name)), inUTC(since), notice.LossGuide)
+}
+
+func inUTC(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -1,0 +1,163 @@
+package telemetry
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/audit/inbox"
+	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
+	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/proxy"
+)
+
+// This file shows the count of a rule's open conflicts: in the verdict, in the log, and as a gauge.
+
+// OpenConflicts is the watch of one rule.
+type OpenConflicts struct {
+	*inbox.Watch
+	Rule, DeadLetter string
+
+	shownSince atomic.Int64 // in milliseconds; 0 while there is nothing to say
+	// Only NoteCount uses these.
+	logged        ledger.Tally
+	loggedFailure *notice.Kind
+}
+
+// ShowOpenConflicts sets the watches, by the names of their rules.
+func (s *Server) ShowOpenConflicts(all map[string]*OpenConflicts) { s.openConflicts.Store(&all) }
+
+// watchOf returns the watch of a rule, or nil.
+func (s *Server) watchOf(rule string) *OpenConflicts {
+	if all := s.openConflicts.Load(); all != nil {
+		return (*all)[rule]
+	}
+	return nil
+}
+
+// openOf returns how many conflicts of a rule are open, or nil if nobody knows. An outdated count can only keep an alarm up.
+func (s *Server) openOf(rule string) *ledger.Tally {
+	if w := s.watchOf(rule); w != nil {
+		if status := w.Status(); status.Open > 0 || status.IsCurrent() {
+			return &status.Tally
+		}
+	}
+	return nil
+}
+
+// NoteCount is called at each beat of a watch. It logs what has changed.
+func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
+	if status.IsCurrent() {
+		s.proxy.Stats().Messages.DeadLetters.Marked.NoteRead(w.DeadLetter, s.isOfRule(w.Rule), status.HasRead)
+	}
+	about := []zap.Field{zap.String("rule", w.Rule), zap.String("dead_letter", w.DeadLetter)}
+	switch {
+	case status.Open == w.logged.Open && slices.Equal(status.Topics, w.logged.Topics) && status.Newest == w.logged.Newest:
+	case status.Open == 0:
+		s.Log.Info("no conflict is open any more", about...)
+	default:
+		remedy := strings.Replace(notice.OpenConflicts.Remedy, "TOPIC", printable.ShellWord(status.Topics[0]), 1)
+		notice.OpenConflicts.LogShown(s.Log.With(about...), "", zap.Int("open", status.Open), zap.Strings("topics", status.Topics), zap.String("remedy", remedy))
+	}
+	failure := failureToCount(status)
+	switch failure {
+	case w.loggedFailure:
+	case nil:
+		s.Log.Info("the open conflicts are counted again", about...)
+	default:
+		failure.LogShown(s.Log.With(about...), "", zap.Error(status.Err), zap.String("remedy", failure.Remedy))
+	}
+	w.logged, w.loggedFailure = status.Tally, failure
+	if status.Open == 0 && failure == nil {
+		w.shownSince.Store(0)
+	} else {
+		w.shownSince.CompareAndSwap(0, time.Now().UnixMilli())
+	}
+}
+
+// isOfRule returns a function that reports whether a topic has this rule.
+func (s *Server) isOfRule(name string) func(topic string) bool {
+	return func(topic string) bool {
+		rule := (&scene{rules: s.proxy.RuleStates()}).ruleOf(topic)
+		return rule != nil && rule.Name == name
+	}
+}
+
+// failureToCount returns nil unless a count is overdue.
+func failureToCount(status *inbox.Status) *notice.Kind {
+	switch {
+	case !status.IsOverdue():
+		return nil
+	case status.IsDenied():
+		return notice.LettersDenied
+	}
+	return notice.ConflictsUncounted
+}
+
+// countedConflicts returns the signs of all watches.
+func (s *status) countedConflicts(v *scene) (all []sign) {
+	for _, rule := range v.rules {
+		if w := s.watchOf(rule.Name); w != nil {
+			all = append(all, w.signs(v.now)...)
+		}
+	}
+	return all
+}
+
+func (w *OpenConflicts) signs(now time.Time) (all []sign) {
+	status := w.Status()
+	for _, topic := range status.Topics {
+		one := newSign(notice.OpenConflicts, Subject{Topic: topic})
+		one.what = fmt.Sprintf("the rule %s has skipped %s conflicts that wait for a decision", w.Rule, status.Number())
+		if status.Open == 1 {
+			one.what = fmt.Sprintf("the rule %s has skipped 1 conflict that waits for a decision", w.Rule)
+		}
+		all = append(all, one)
+	}
+	if failure := failureToCount(status); failure != nil {
+		detail := w.DeadLetter
+		if status.Err != nil {
+			detail = shortened(detail + ": " + status.Err.Error())
+		}
+		all = append(all, newSign(failure, Subject{Detail: detail}))
+	}
+	since := now
+	if at := w.shownSince.Load(); at != 0 {
+		since = time.UnixMilli(at)
+	}
+	for i := range all {
+		all[i].since, all[i].last = since, now
+	}
+	return all
+}
+
+// withoutDecided removes this process's own signs of conflicts that are all decided. While some are open, they name the clients.
+func (s *status) withoutDecided(v *scene, all []sign) []sign {
+	marked := &s.proxy.Stats().Messages.DeadLetters.Marked
+	isDecided := func(rule *proxy.RuleState, topic string) bool {
+		isRead := marked.AreRead(topic) // before the count, which is then at least as new
+		w := s.watchOf(rule.Name)
+		return isRead && w != nil && w.Status().Open == 0
+	}
+	return slices.DeleteFunc(all, func(one sign) bool {
+		if one.kind != notice.ClientConflicts && one.kind != notice.ConflictsSkipped {
+			return false
+		}
+		if one.more { // it stands for any topic
+			return !slices.ContainsFunc(v.rules, func(r proxy.RuleState) bool { return r.Conflicts > 0 && !isDecided(&r, "") })
+		}
+		rule := v.ruleOf(one.Topic)
+		return rule != nil && isDecided(rule, one.Topic)
+	})
+}
+
+// isOnlyOpenConflicts reports whether the verdict would be Protected without the notices about open conflicts.
+func isOnlyOpenConflicts(notices []Notice) bool {
+	others := slices.DeleteFunc(slices.Clone(notices), func(n Notice) bool { return n.kind == notice.OpenConflicts })
+	return len(others) < len(notices) && verdictOf(others).Level == notice.Protected
+}
