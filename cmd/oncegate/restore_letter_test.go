@@ -169,6 +169,7 @@ func TestEvidenceThatAConflictWasPaidAgain(t *testing.T) {
 		expectCommand(t, command+" --id b", 0, "No later message", "--letter 0/1\n", "--dismiss\n", "!consumer's records")
 		expectCommand(t, command+" --id a --since 20m", 0, "again-0", "!No later") // it shows only the retry
 	}
+	expectCommand(t, restoreLetter+"0/2 --dry-run", 0, "again-0", "would be put back")
 	deleteUpTo(t, broker, 4)
 	expectCommand(t, listConflicts+" --id b", 1, "no original", "consumer's records", "--letter 0/1\n", "!No later")
 }

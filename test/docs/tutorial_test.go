@@ -20,6 +20,7 @@ const (
 	tutorial = "docs/tutorial.md"
 	putItIn  = "docs/start.md"
 	ids      = "docs/ids.md"
+	skipped  = "docs/skipped.md"
 )
 
 // numbersVary is the line before a block whose numbers depend on chance.

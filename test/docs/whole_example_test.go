@@ -38,7 +38,7 @@ func TestWholeExample(t *testing.T) {
 			steps[i].command = strings.ReplaceAll(steps[i].command, "kafka-1:9093,kafka-2:9093", broker.ListenAddrs()[0])
 		}
 		steps = append(steps, verdictAt("127.0.0.1:9191", "may_be_lost"))
-		steps = append(steps, stepsOf(t, readPage(t, "docs/skipped.md"))...)
+		steps = append(steps, stepsOf(t, readPage(t, skipped))...)
 		r.follow(append(steps, step{
 			where:   "at the end",
 			command: "oncegate audit --topic payments --by json:payment_id+json:amount",

@@ -63,7 +63,7 @@ func restore(t *testing.T, c *kafka.Cluster, args ...string) string {
 	return string(out)
 }
 
-// The steps of docs/ids.md: a wrong rule leaves out 180 of 200 messages, is repaired, and they are put back.
+// The steps of docs/skipped.md: a wrong rule leaves out 180 of 200 messages, is repaired, and they are put back.
 func TestTheWayBack_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()

@@ -48,6 +48,12 @@ func (j *Job) Decide(ctx context.Context, spans []Span, outcome deadletter.Outco
 	if err != nil {
 		return Decided{}, err
 	}
+	if j.Show != nil {
+		needsNone := func(one *Conflict) bool { return !one.Waits || one.Obstacle != "" }
+		if err := j.show(ctx, c, &waiting{conflicts: slices.DeleteFunc(slices.Clone(done.Named), needsNone)}); err != nil {
+			return done, err
+		}
+	}
 	decided := make(places)
 	var messages []deadletter.Message
 	for _, one := range done.Named {

@@ -39,6 +39,9 @@ type Twin struct {
 func (e *Evidence) add(entry *audit.Entry, id *string) {
 	distance := max(entry.Timestamp-e.since, e.since-entry.Timestamp)
 	e.Count++
+	if len(e.First) == maxTwins && distance >= e.First[maxTwins-1].distance {
+		return
+	}
 	e.First = append(e.First, Twin{entry.Place(), idtext.Shortened(id), idtext.Time(entry.Timestamp), distance})
 	slices.SortStableFunc(e.First, func(a, b Twin) int { return cmp.Compare(a.distance, b.distance) })
 	e.First = e.First[:min(len(e.First), maxTwins)]

@@ -143,7 +143,7 @@ func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
 	set.BoolVar(&f.dismiss, "dismiss", false, "with --letter: close the conflict without putting it back")
 	set.BoolVar(&f.reopen, "reopen", false, "with --letter: take a dismissal back")
 	set.BoolVar(&f.closeStored, "close-stored", false, "put nothing back; only close the open conflicts that the topic has")
-	set.BoolVar(&f.dryRun, "dry-run", false, "write nothing; only count, and with --conflicts show the messages")
+	set.BoolVar(&f.dryRun, "dry-run", false, "write nothing; only count, and with --conflicts or --letter show the messages")
 	if err := parseOrHelp(set, args, restoreUsage, stderr); err != nil {
 		return nil, err
 	}

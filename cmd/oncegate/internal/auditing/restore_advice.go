@@ -70,7 +70,7 @@ func (f *restoreFlags) adviseOnConflicts(stdout io.Writer, r restore.Result) {
 		if len(r.Apart) > 0 {
 			fmt.Fprintf(stdout, "Some messages that were skipped as repeats, and are not shown, differ from their originals in %s.\n", printable.Text(fields.Some(r.Apart)))
 		}
-		fmt.Fprintf(stdout, "If the id is wrong, more than the conflicts may be missing. Then give the rule an id that a retry keeps, and count by it:\n  %s --by IDENTITY --dry-run\n", f.restoreCommand())
+		fmt.Fprintf(stdout, "If the id is wrong, more than the conflicts may be missing. Then correct the rule, also in this shell, and count by the right id. A retry must keep that id:\n  %s --by IDENTITY --dry-run\n", f.restoreCommand())
 	}
 	if r.Shown > 0 {
 		fmt.Fprintln(stdout, "Decide each conflict with one of its own commands, under the same settings. Don't just remove --dry-run: that also stores what was sent again.")

@@ -67,7 +67,9 @@ func (f *restoreFlags) outcome() (deadletter.Outcome, string) {
 func (f *restoreFlags) decide(ctx context.Context, s *restoreSession, stdout io.Writer) (isUnsure bool, err error) {
 	outcome, verb := f.outcome()
 	stores := f.letters != nil && outcome == deadletter.Stored
-	if !f.dryRun {
+	if f.dryRun {
+		s.job.Show = func(c *restore.Conflict) error { return f.printConflict(ctx, &s.printer, c) }
+	} else {
 		if stores && leadsToOncegate(ctx, s.up) {
 			return false, errors.New("--brokers names an Oncegate, whose rule would skip the messages again: name Kafka's own brokers")
 		}

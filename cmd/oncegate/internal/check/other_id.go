@@ -96,8 +96,8 @@ func (c *checker) checkOtherIDs(ctx context.Context, n int) *history {
 		id := printable.Text(rule.Identity.String())
 		do := "if that was a wrong id, begin with 'oncegate restore --topic " + name + " --by " + printable.ShellWord(id) + " --dry-run'; docs/skipped.md#a-wrong-id has the steps"
 		r, err := c.compareOtherIDs(ctx, rule, name, h)
-		missing := r.Restored - r.WithoutID + r.Outdated
-		unknown := r.WithoutID + r.TooOld + r.Untraceable + r.Misplaced + r.Lost
+		missing := r.Restored - r.WithoutID
+		unknown := r.WithoutID + r.Outdated + r.TooOld + r.Untraceable + r.Misplaced + r.Lost
 		switch {
 		case errors.Is(err, restore.ErrNoIDs):
 			unknown = h.byOtherID[name].count
@@ -106,8 +106,8 @@ func (c *checker) checkOtherIDs(ctx context.Context, n int) *history {
 		case missing > 0:
 			c.warnOfMissing(fmt.Sprintf("%s, and whose %s it lacks: %d", what, id, missing), do)
 		}
-		if unknown > 0 { // in the end, each true repeat outlives its original
-			c.Note(fmt.Sprintf("%s, and that lack %s or are too old to compare: %d", what, id, unknown), do)
+		if unknown > 0 { // in the end, each true repeat outlives its original, by retention or compaction
+			c.Note(fmt.Sprintf("%s, and that lack %s, are outdated, or are too old to compare: %d", what, id, unknown), do)
 		}
 	}
 	return h
