@@ -136,8 +136,9 @@ var (
 	// Oncegate can't see what the leader has waited for, so the text says "probably".
 	SlowReplica = aboutBrokers.declare(Kind{
 		Text:   "a client with acks=1 has waited for seconds, probably for a replica: Oncegate raises its acks to all, and Kafka needs about ten seconds to drop a dead follower",
-		Remedy: "nothing, if the producer can wait: that keeps its messages through a change of leader. RAISE_ACKS=off suits producers that prefer speed",
+		Remedy: "nothing, if the producer can wait; otherwise set RAISE_ACKS=off, at the risk of losses",
 		Level:  Info,
 		Ends:   QuietHour,
+		Help:   "Waiting keeps the producer's messages through a change of leader. `RAISE_ACKS=off` suits producers that prefer speed. A client that gives up meanwhile may cause duplicates, so let it wait for 30 seconds",
 	})
 )

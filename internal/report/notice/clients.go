@@ -15,9 +15,10 @@ var (
 	ClientUsesTLS = aboutClients.declare(Kind{
 		Text:   "closed a client connection: …",
 		Title:  "a client uses TLS, but Oncegate's port does not, so all its writes fail",
-		Remedy: "switch TLS and SASL off in that client (security.protocol=PLAINTEXT), since Oncegate has its own settings for Kafka; or give Oncegate a certificate with LISTEN_TLS_CERT_FILE",
+		Remedy: "switch TLS and SASL off in that client (security.protocol=PLAINTEXT), or give Oncegate a certificate with LISTEN_TLS_CERT_FILE",
 		Level:  WritesFail,
 		Ends:   QuietMinute,
+		Help:   "Set `security.protocol=PLAINTEXT` in that client, since Oncegate has its own settings for Kafka. Or give Oncegate a certificate with `LISTEN_TLS_CERT_FILE`",
 	})
 	ClientUsesHTTP = aboutClients.declare(Kind{
 		Text:  "closed a client connection: …",
@@ -58,10 +59,10 @@ var (
 	UnexpectedLogin = aboutClients.declare(Kind{
 		Text:   "refused a client's SASL login, because Oncegate itself logs in to the brokers (UPSTREAM_SASL_MECHANISM): use security.protocol=PLAINTEXT or SSL in clients, or set LISTEN_SASL_FILE",
 		Title:  "a client logs in with SASL, but Oncegate's port has no login, so all its writes fail",
-		Remedy: "switch SASL off in that client, since Oncegate logs in to Kafka itself; or set LISTEN_SASL_FILE",
+		Remedy: "switch SASL off in that client, or set LISTEN_SASL_FILE",
 		Level:  WritesFail,
 		Ends:   QuietMinute,
-		Help:   HandshakeFailed.Help,
+		Help:   "Switch SASL off in that client, since Oncegate logs in to Kafka itself. Or set `LISTEN_SASL_FILE`",
 	})
 	LoginRefused = aboutClients.declare(Kind{
 		Text:   "refused a client: …",

@@ -5,11 +5,11 @@ const aboutIDs Section = "Ids that are not known"
 var (
 	EarlierIDsUnknown = aboutIDs.declare(Kind{
 		Text:   "a topic has earlier messages whose ids Oncegate does not know, as after a restart; repeats of them are stored again",
-		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, so that ids outlive a restart; or IDEMPOTENCY_REBUILD=on, to read them from the topic at each start",
+		Remedy: "set STATE_DIR or IDEMPOTENCY_STORE, or IDEMPOTENCY_REBUILD=on",
 		Level:  NotProtected,
 		Ends:   RuleIsGone | WindowIsWhole,
 		Cause:  OfLostState,
-		Help:   "The ids were only in memory. Set `STATE_DIR`, or use a shared store",
+		Help:   "The ids were only in memory. With `STATE_DIR` or a shared store, they outlive a restart. `IDEMPOTENCY_REBUILD=on` reads them from the topic at each start",
 	})
 	ProducerNeedsRule = aboutIDs.declare(Kind{
 		Text:   "a repeat of an idempotent producer was skipped; if Oncegate is restarted without enforce, Kafka refuses its batches until the producer is restarted",
@@ -75,22 +75,25 @@ var (
 	})
 	IDsFromBeforeNotRead = aboutIDs.declare(Kind{
 		Text:   "a topic on which last values count has earlier messages whose ids its rule does not know, so repeats of them are stored again",
-		Remedy: "wait for one window: IDEMPOTENCY_REBUILD does not fill a shared store from a compacted topic, or under precaution=on",
+		Remedy: "wait for one window",
 		Level:  NotProtected,
 		Ends:   RuleIsGone | WindowIsWhole,
+		Help:   "Wait for one window. `IDEMPOTENCY_REBUILD` does not fill a shared store from a compacted topic, or under `precaution=on`",
 	})
 	IDsNotReadBack = aboutIDs.declare(Kind{
 		Text:   "some ids of a topic's window can't be read, since their messages are deleted or have timestamps outside the window, so repeats of them may be stored again",
-		Remedy: "wait for one window before you run old jobs again. Keep messages for as long as the window, give them current timestamps, and give the store a replica",
+		Remedy: "wait for one window before you run old jobs again",
 		Level:  NotProtected,
 		Ends:   RuleIsGone | WindowIsWhole,
+		Help:   "Wait for one window before you run old jobs again. Keep messages for as long as the window, give them current timestamps, and give the store a replica",
 	})
 	ReadingIDs = aboutIDs.declare(Kind{
 		Text:         "a rule's earlier ids are still being read from its topics",
-		Remedy:       "wait until that has ended, before you run old jobs again or change observe to enforce. Under enforce, writes wait for the first 20 seconds, and are then checked against the ids that are known",
+		Remedy:       "wait until that has ended, before you run old jobs again or change observe to enforce",
 		Level:        NotProtected,
 		Ends:         CauseIsGone,
 		NeedsEnforce: true,
+		Help:         "Wait before you run old jobs again, or change `observe` to `enforce`. Under `enforce`, writes wait for the first 20 seconds, and are then checked against the ids that are known",
 	})
 	RebuildDelayed = aboutIDs.declare(Kind{
 		Text:         "the ids of stored messages can't be read yet; Oncegate keeps trying",
@@ -101,24 +104,27 @@ var (
 	})
 	FillingBehind = aboutIDs.declare(Kind{
 		Text:         "the reading of a topic's ids is more than 20 seconds behind, so a repeat is stored again if its original went past Oncegate, or if the store loses its id",
-		Remedy:       "after a backlog, this ends by itself; if it lasts, give the store and Oncegate more CPU, or raise the read quota (consumer_byte_rate) of Oncegate's user above the topic's rate",
+		Remedy:       "if it lasts, give the store and Oncegate more CPU, or raise the read quota (consumer_byte_rate) of Oncegate's user",
 		Level:        NotProtected,
 		Ends:         CauseIsGone,
 		NeedsEnforce: true,
+		Help:         "After a backlog, this ends by itself. If it lasts, give the store and Oncegate more CPU, or raise the user's `consumer_byte_rate` above the topic's rate",
 	})
 	EntriesOfOthers = aboutIDs.declare(Kind{
 		Text:         "an Oncegate with a shorter window or another Schema Registry has read a topic's ids into the store, so repeats may go unnoticed here",
-		Remedy:       "finish the rollout, or stop that Oncegate. The topic is read again some 20 seconds after it has gone",
+		Remedy:       "finish the rollout, or stop that Oncegate",
 		Level:        NotProtected,
 		Ends:         CauseIsGone,
 		NeedsEnforce: true,
+		Help:         "Finish the rollout, or stop that Oncegate. The topic is read again some 20 seconds after it has gone",
 	})
 	ObserverYields = aboutIDs.declare(Kind{
 		Text:   "a rule with observe does not fill the store, since another Oncegate enforces a rule with the same identity",
-		Remedy: "nothing. If the rules differ, the topic is read when this one is enforced",
+		Remedy: "nothing",
 		Level:  Info,
 		Ends:   CauseIsGone,
 		Logged: AsInfo,
+		Help:   "Nothing. If the rules differ, the topic is read when this one is enforced",
 	})
 	ReadingRefused = aboutIDs.declare(Kind{
 		Text:         "Kafka does not let Oncegate read a topic's ids, so repeats of unknown ones are stored again; give Oncegate's user READ and DESCRIBE_CONFIGS on the topic",

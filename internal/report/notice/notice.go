@@ -14,7 +14,8 @@ type Kind struct {
 	Text string
 	// Title replaces Text on the status page. The part of the message after its colon then becomes the detail.
 	Title string
-	// Remedy says what to do. It is empty if Text says that after a semicolon, or if it depends on the case.
+	// Remedy is the next step, in one short sentence. Reasons belong in Help, to which it gets a link. It is empty if Text
+	// has the step after a semicolon, or if that depends on the case.
 	Remedy string
 	// Help replaces Remedy in the reference. It is Markdown.
 	Help string
@@ -120,6 +121,7 @@ var (
 
 func (s Section) declare(k Kind) *Kind {
 	k.section, k.index = s, len(all)
+	k.Remedy = k.Advice(k.Remedy)
 	all = append(all, &k)
 	byText[k.Text] = &k
 	return &k

@@ -49,26 +49,25 @@ var (
 	})
 	RetryCounter = aboutRepeats.declare(Kind{
 		Text:   "a message counts as a repeat, but has a header that looks like a retry counter; with enforce, it is skipped",
-		Remedy: "if each attempt is to be stored, add the header to IDEMPOTENCY_DELIVERY_HEADERS, or exclude the topic from the rule",
+		Remedy: "add the header to IDEMPOTENCY_DELIVERY_HEADERS, " + OnlyIfKept + "; if it counts a sender's or a mesh's retries, stop sending it (docs/reference/rules.md#what-may-join-an-id)",
 		Level:  MayBeLost,
 		Ends:   RuleChanged | QuietDay,
-		Help:   "The message was skipped. If each attempt should be stored, add the header to `IDEMPOTENCY_DELIVERY_HEADERS`. The field `remedy` names the message's other headers: also add one that tells two attempts with the same count apart, such as a consumer group",
+		Help:   "The message was skipped. Ask [whether a true repeat keeps the header](rules.md#what-may-join-an-id). If a consumer counts its retries there, add it to `IDEMPOTENCY_DELIVERY_HEADERS`, or exclude the topic from the rule. Two consumer groups can send the same count, so the field `remedy` names the other headers. If a sender or a mesh counts its own retries, nothing is lost, and adding the header would store each duplicate. Stop sending it, and the notice ends",
 	})
 	RepeatsDiffer = aboutRepeats.declare(Kind{
-		Text: "some repeats differ from their originals in more than times, traces and random ids",
-		Remedy: "nothing, if they are true repeats. If they are sent again on purpose, make that part of the id, so that they are stored: " +
-			"add a header to IDEMPOTENCY_DELIVERY_HEADERS, or a field that every message has to the rule's identity. Or, if the rule has compare=, add it to the parts there, so that they count as conflicts",
+		Text:   "some repeats differ from their originals in more than times, traces and random ids",
+		Remedy: "nothing, unless they are sent again on purpose; then make their mark part of the id, " + OnlyIfKept + " (docs/reference/rules.md#what-may-join-an-id)",
 		Level:  Info,
 		Ends:   RuleChanged | QuietDay,
 		Logged: AsInfo,
-		Help:   "The field `detail` names the parts. If one marks a message that is [sent again on purpose](rules.md#repeats-that-differ), make it part of the id or of `compare=`",
+		Help:   "The field `detail` names the parts. If one marks a message that is [sent again on purpose](rules.md#repeats-that-differ), make it part of the id or of `compare=`. Add only what [a true repeat keeps](rules.md#what-may-join-an-id), or duplicates are stored again",
 	})
 	RepeatUncompared = aboutRepeats.declare(Kind{
 		Text:   "a message with a known id was skipped uncompared, since its original could not be read",
-		Remedy: "with a dead-letter topic, 'oncegate restore --topic TOPIC --conflicts --dry-run' shows whether it was a conflict. Give Oncegate a user with READ on the topic, and keep its messages for the whole window",
+		Remedy: "with a dead-letter topic, 'oncegate restore --topic TOPIC --conflicts --dry-run' shows whether it was a conflict",
 		Level:  MayBeLost,
 		Ends:   QuietDay,
-		Help:   "Oncegate [needs the original](rules.md#conflicts) after a change of `compare=`, or after a race. It was deleted, its offset is unknown, READ is missing, or Kafka was too slow. A dry run of `oncegate restore` shows whether the message was a conflict",
+		Help:   "Oncegate [needs the original](rules.md#conflicts) after a change of `compare=`, or after a race. It was deleted, its offset is unknown, READ is missing, or Kafka was too slow. A dry run of `oncegate restore` shows whether the message was a conflict. Give Oncegate a user with READ on the topic, and keep its messages for the whole window",
 	})
 	RepeatOfDeleted = aboutRepeats.declare(Kind{
 		Text:   "a client sent a message again that Kafka has deleted; its id is still known, so it is acknowledged and not stored",
@@ -79,7 +78,7 @@ var (
 	})
 	Overtaken = aboutRepeats.declare(Kind{
 		Text:   "on a compacted topic, a producer stored a new value, and then repeated one that was stored earlier; the repeat is skipped, so if this is a job that runs again, its record key may end with an old value",
-		Remedy: "for a job that runs again, add precaution=on to the rule, and run it once more with the header oncegate-again; if these are late repeats, all is well",
+		Remedy: "if this is a job that runs again, add precaution=on to the rule, and run it once more with the header oncegate-again",
 		Level:  Info,
 		Ends:   QuietHour,
 		Help:   "If this is a job that runs again, add [`precaution=on`](../compacted.md#choose-the-precaution) to the rule. If these are late repeats, do nothing",
@@ -127,21 +126,21 @@ var (
 	})
 	AgainAfterNewValue = aboutRepeats.declare(Kind{
 		Text:   "a repeat on a compacted topic is stored again, so that its record key keeps the newest value",
-		Remedy: "this precaution ends when the rule has been enforced for a whole window; if your programs never replay their messages, add precaution=off to the rule",
+		Remedy: "wait for a whole window; or, if your programs never replay their messages, add precaution=off to the rule",
 		Level:  NotProtected,
 		Ends:   QuietHour,
-		Help:   "This duplicate [keeps the last value right](../compacted.md#choose-the-precaution). A rule can [switch this precaution off](../compacted.md#choose-the-precaution)",
+		Help:   "This duplicate [keeps the last value right](../compacted.md#choose-the-precaution). A rule can [switch this precaution off](../compacted.md#choose-the-precaution). It ends when the rule has been enforced for a whole window, if the ids outlive a restart",
 	})
 	AgainAfterOldValue = aboutRepeats.declare(Kind{
 		Text:   "a repeat is stored again, since an older value of its record key was stored again after it",
-		Remedy: "nothing, since this keeps the last value right; an earlier notice of one of your Oncegates says why the older value was stored again",
+		Remedy: "nothing; an earlier notice of one of your Oncegates has the cause",
 		Level:  NotProtected,
 		Ends:   QuietHour,
 		Help:   "This duplicate [keeps the last value right](../compacted.md#what-to-do). An earlier notice of one of your Oncegates says why the older value was stored again",
 	})
 	AgainForLackOfRoom = aboutRepeats.declare(Kind{
 		Text:   "a repeat is stored again to be safe, since there are too many new values to remember",
-		Remedy: "keep the ids in STATE_DIR or IDEMPOTENCY_STORE, so that the precaution ends after one window",
+		Remedy: "keep the ids in STATE_DIR or IDEMPOTENCY_STORE",
 		Level:  NotProtected,
 		Ends:   QuietHour,
 		Help:   AgainAfterNewValue.Help,
@@ -168,9 +167,9 @@ var (
 	})
 	SlotUnknown = aboutRepeats.declare(Kind{
 		Text:   "can't find out whether messages are stored, so they may be stored twice; Oncegate's user needs READ on the topic",
-		Remedy: "give it that right; if it has it, Kafka has deleted the first attempt, so keep messages for longer than producers go on retrying",
+		Remedy: "give it that right; if it has it, keep messages for longer than producers go on retrying",
 		Level:  NotProtected,
 		Ends:   QuietHour,
-		Help:   "Give the user READ on the topic. If the user has READ, Oncegate has hit [a limit of its search](limits.md#any-setup)",
+		Help:   "Give the user READ on the topic. If the user has READ, Kafka has deleted the first attempt, or Oncegate has hit [a limit of its search](limits.md#any-setup)",
 	})
 )

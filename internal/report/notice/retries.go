@@ -59,17 +59,17 @@ var (
 	})
 	RetryToOtherPartition = aboutRetries.declare(Kind{
 		Text:   "a client got no acknowledgement for a message, and sent an equal one to another partition; such a retry is stored twice",
-		Remedy: "give each message a record key and use a partitioner that hashes it, or name a fixed partition, or give the messages ids and set a rule",
+		Remedy: "give each message a record key and use a partitioner that hashes it, or give the messages ids and set a rule",
 		Level:  NotProtected,
 		Ends:   RuleIsNew | QuietDay,
-		Help:   "Use a record key and a partitioner that hashes it, or ids ([why](limits.md#without-ids))",
+		Help:   "Use a record key and a partitioner that hashes it, a fixed partition, or ids ([why](limits.md#without-ids))",
 	})
 	RetryFromOtherClient = aboutRetries.declare(Kind{
 		Text:   "a new client sent a message for which another client got no acknowledgement; such a retry is stored twice",
-		Remedy: "if your program makes a new producer for a retry, set a fixed client id; if the retry comes from another host or user, give the messages ids and set a rule",
+		Remedy: "set a fixed client id, or give the messages ids and set a rule",
 		Level:  NotProtected,
 		Ends:   RuleIsNew | QuietDay,
-		Help:   "Set a fixed client id, or use ids ([why](limits.md#without-ids))",
+		Help:   "If your program makes a new producer for a retry, set a fixed client id. If the retry comes from another host or user, only ids help ([why](limits.md#without-ids))",
 	})
 	RetryTooLate = aboutRetries.declare(Kind{
 		Text:   "a client sent an unacknowledged message again after IN_DOUBT_TTL had passed; such a retry is stored twice",
@@ -135,10 +135,10 @@ var (
 	})
 	ReceiptsForgotten = aboutRetries.declare(Kind{
 		Text:   "Oncegate has forgotten some unacknowledged batches, so their retries may be stored twice",
-		Remedy: "the log says why: the user lacks READ on the topic, a batch is above 32 MiB before compression, or MEMORY_BUDGET_BYTES is too small",
+		Remedy: "look for an earlier warning in the log",
 		Level:  NotProtected,
 		Ends:   QuietHour,
-		Help:   "This is a summary. Look for an earlier warning in the log, which has the cause",
+		Help:   "This is a summary. Look for an earlier warning in the log, which has the cause. The user lacks READ on the topic, a batch is above 32 MiB before compression, or `MEMORY_BUDGET_BYTES` is too small",
 	})
 	ReceiptUnreadable = aboutRetries.declare(Kind{
 		Text:  "can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",

@@ -103,7 +103,7 @@ var (
 		Level: NotProtected,
 		Ends:  RuleChanged | QuietHour,
 		Cause: OfMissingIDs,
-		Help:  "These messages are stored without a check of their ids. The log line's field `remedy` says what to do",
+		Help:  "These messages are stored without a check of their ids. The log line's field `remedy` says what to do. `oncegate check kafka` lists the names in the records, and `oncegate audit --suggest` finds their id",
 	})
 	RuleRefuses = aboutRules.declare(Kind{
 		Text:  "a rule refuses messages; their whole batch gets INVALID_RECORD",

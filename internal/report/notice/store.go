@@ -7,10 +7,11 @@ const storeRemedy = "repair the store that IDEMPOTENCY_STORE names; the log has 
 var (
 	StoreDownRefuses = aboutStore.declare(Kind{
 		Text:   "the shared store can't be used, so every write to a topic with an enforced rule fails",
-		Remedy: storeRemedy + ". To store messages without a check of their ids meanwhile, restart Oncegate with IDEMPOTENCY_STORE_DOWN=forward",
+		Remedy: storeRemedy,
 		Level:  WritesFail,
 		Ends:   CauseIsGone,
 		Cause:  OfStore,
+		Help:   "Repair the store. The log has the reason. To store messages without a check of their ids meanwhile, restart Oncegate with `IDEMPOTENCY_STORE_DOWN=forward`",
 	})
 	StoreDownForwards = aboutStore.declare(Kind{
 		Text:   "the shared store can't be used, so ids are not checked, and repeats are stored",
@@ -21,10 +22,11 @@ var (
 	})
 	StoreIsSlow = aboutStore.declare(Kind{
 		Text:   "writes have waited some seconds for the shared store, which answers slowly",
-		Remedy: "after an outage, this ends with the backlog; if it lasts, look at the store's CPU, and at its limit of commands a second",
+		Remedy: "if it lasts, look at the store's CPU, and at its limit of commands a second",
 		Level:  WritesFail,
 		Ends:   CauseIsGone,
 		Cause:  OfStore,
+		Help:   "After an outage, this ends with the backlog. If it lasts, look at the store's CPU, and at its limit of commands a second",
 	})
 	StoreWasDown = aboutStore.declare(Kind{
 		Text:   "a client's messages were stored without a check of their ids, since the shared store was down; repeats among them are stored twice",
@@ -36,11 +38,11 @@ var (
 	})
 	StoredUnchecked = aboutStore.declare(Kind{
 		Text:   "messages were stored without a check of their ids",
-		Remedy: "the log says why; Oncegate's user needs READ on the topics, and messages wait for the check of their ids only with IDEMPOTENCY_STORE_DOWN=reject and acks=all",
+		Remedy: "look for an earlier warning in the log",
 		Level:  NotProtected,
 		Ends:   QuietMinute,
 		Cause:  OfStore,
-		Help:   "This is a summary. Look for an earlier warning in the log, which has the cause",
+		Help:   "This is a summary. Look for an earlier warning in the log, which has the cause. Oncegate's user needs READ on the topics. Messages wait for the check only with `IDEMPOTENCY_STORE_DOWN=reject` and `acks=all`",
 	})
 	Acks0Unchecked = aboutStore.declare(Kind{
 		Text:   "messages with acks=0 are stored without a check of their ids, since ids can't be checked now",

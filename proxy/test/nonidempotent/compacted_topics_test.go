@@ -183,7 +183,8 @@ func TestCompactedTopicWithFewRights(t *testing.T) {
 				var remedies []string
 				for _, n := range r.Common.Notices.All() {
 					if strings.Contains(n.Kind.Text, "compacted") {
-						remedies = append(remedies, strings.TrimSuffix(strings.TrimPrefix(n.Advice(), "give the user "), " on the topic"))
+						step, _, _ := strings.Cut(n.Advice(), " (docs/")
+						remedies = append(remedies, strings.TrimSuffix(strings.TrimPrefix(step, "give the user "), " on the topic"))
 					}
 				}
 				Expect(t, "remedies", strings.Join(remedies, ";"), c.remedy)

@@ -96,7 +96,7 @@ func (l *logLine) sign(k *notice.Kind, about logSubject) sign {
 		one.since, one.last = at, at
 	}
 	if one.remedy == "" {
-		one.remedy = advice
+		one.remedy = k.Advice(advice)
 	}
 	var details []string
 	if about.host != "" && about.clientID == "" {

@@ -25,8 +25,7 @@ func blameRaisedAcks(all []sign) {
 		one := &all[i]
 		isCause := func(wait sign) bool { return wait.Topic == one.Topic && wait.last.Sub(one.last).Abs() <= together }
 		if slices.Contains(impatience, one.kind) && slices.ContainsFunc(waits, isCause) {
-			one.remedy = "the client has probably given up because raised acks wait for a replica. RAISE_ACKS=off suits producers that prefer speed. " +
-				"Otherwise let it wait for 30 seconds, or " + one.remedy
+			one.remedy = "let the client wait 30 seconds for a replica, or set RAISE_ACKS=off; or " + one.remedy
 		}
 	}
 }

@@ -29,7 +29,7 @@ type Warning struct {
 }
 
 // Advice returns what the user should do.
-func (w *Warning) Advice() string { return cmp.Or(w.Remedy, w.Kind.Remedy) }
+func (w *Warning) Advice() string { return w.Kind.Advice(w.Remedy) }
 
 // maxDetailLength limits a warning's detail, in bytes. The log has all of it.
 const maxDetailLength = 500

@@ -43,7 +43,7 @@ func conflictAdvice(rule *keyed.Rule) string {
 	return step + " (" + notice.SkippedGuide + ")"
 }
 
-const correctRuleAdvice = "; or correct the rule: 'oncegate check kafka' lists the names in the records, and 'oncegate audit --suggest' finds their id"
+const correctRuleAdvice = "; or correct the rule with 'oncegate check kafka' or 'oncegate audit --suggest'"
 
 // remedyFor returns advice about records that have no id.
 func remedyFor(why identity.Why) string {

@@ -74,7 +74,7 @@ func (s *Step) noticeStoredAgain(kb *keyed.Batch, causes []replay.Cause) {
 		}
 		n := notices.Notice{Kind: storedAgainNotices[cause], Topic: kb.Topic}
 		if _, mayBeCompacted := s.cfg.unknownPolicies.Load(kb.TopicID); mayBeCompacted && cause == replay.AfterTombstone {
-			n.Remedy = n.Kind.Remedy + "; if the topic is not compacted, give the user that the brokers see DESCRIBE_CONFIGS on it, and restart Oncegate"
+			n.Remedy = "if the topic is not compacted, give the user DESCRIBE_CONFIGS on it, and restart Oncegate; otherwise put the id into a header, in tombstones too"
 		}
 		s.client.Notice(n)
 	}

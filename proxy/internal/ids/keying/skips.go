@@ -111,8 +111,8 @@ func (rep *reporter) noticeCounters(batch *records.Batch, id *records.Identity, 
 	}
 }
 
-const noCounterAdvice = "that header holds a time or a random id, so it must not be part of the id. If each attempt is to be stored, " +
-	"let its sender count them in the header oncegate-again, or exclude the topic from the rule"
+const noCounterAdvice = "a time or a random id must not be part of the id; unless these are true repeats, " +
+	"count the attempts in the header oncegate-again (docs/reference/rules.md#what-may-join-an-id)"
 
 func haveOneName(a, b identity.Header) bool { return string(a.Name) == string(b.Name) }
 
@@ -141,6 +141,5 @@ func counterAdvice(others []string) string {
 	if len(others) > maxNamed {
 		others = append(others[:maxNamed], "…")
 	}
-	return notice.RetryCounter.Remedy + ". If two attempts can have the same count, as from two consumer groups, also add " +
-		"the header that tells them apart. The message's other headers are: " + strings.Join(others, ", ")
+	return notice.RetryCounter.Remedy + "; with it, add any that names a consumer group; the other headers are: " + strings.Join(others, ", ")
 }

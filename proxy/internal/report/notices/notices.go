@@ -3,7 +3,6 @@
 package notices
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"sync"
@@ -27,7 +26,7 @@ type Notice struct {
 }
 
 // Advice returns what the user should do.
-func (n *Notice) Advice() string { return cmp.Or(n.Remedy, n.Kind.Remedy) }
+func (n *Notice) Advice() string { return n.Kind.Advice(n.Remedy) }
 
 // Concern returns the notice's text, and whom it concerns.
 func (n *Notice) Concern() counts.Concern {
