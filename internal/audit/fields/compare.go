@@ -53,10 +53,7 @@ func (t *Table) Compare(a, b *Row, found Differences) Degree {
 			degree = InTimes
 		}
 		highest = max(highest, degree)
-		name := c.Part
-		if t.IsRare(c) {
-			name = nameOf(name, t.isCommon)
-		}
+		name := t.NameOf(c.Part)
 		// A name that only one record of a whole table has is rather the key of a map than a flag.
 		if name != Content && (c.Rows > 1 || name != c.Part || !isField(name)) {
 			found[name] = max(found[name], degree)

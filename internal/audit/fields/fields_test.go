@@ -131,3 +131,12 @@ func TestATableNamesRareHeadersAndParents(t *testing.T) {
 		t.Errorf("they differ in %s", got)
 	}
 }
+
+func TestAnAddressIsNoCommonPart(t *testing.T) {
+	var common Common
+	parts, _ := new(identity.Reader).Candidates(t.Context(), recordOf(`{"n":1,"by":{"ann@shop":1}}`))
+	common.Add(parts)
+	if got := Some(common.Parts()); got != "json:n" {
+		t.Errorf("the records have %s", got)
+	}
+}

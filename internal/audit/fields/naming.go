@@ -42,6 +42,9 @@ func steps(part string) iter.Seq2[string, string] {
 // plainName matches the names that programmers give, and few of those that their users have.
 var plainName = regexp.MustCompile(`^[@$]?[\pL_-]{1,40}(\d[\pL_-]{0,40})?$`)
 
+// address matches a mail address. It is content even if all messages have it.
+var address = regexp.MustCompile(`.@`)
+
 // nameOf returns a part, or its parent if it is a rare field. A flag or a counter is rare, too, but it is what a user
 // looks for. So a plain name is given if it is at the top, or speaks of retries.
 func nameOf(part string, isCommon func(path string) bool) string {
@@ -51,7 +54,7 @@ func nameOf(part string, isCommon func(path string) bool) string {
 	parent := Content
 	for path, name := range steps(part) {
 		mayBeRare := parent == Content || match.LooksLikeCounter(name)
-		if !isCommon(path) && !(mayBeRare && plainName.MatchString(name)) {
+		if address.MatchString(name) || !isCommon(path) && !(mayBeRare && plainName.MatchString(name)) {
 			break
 		}
 		parent = path
@@ -107,6 +110,22 @@ func (c *Census) isCommon(path string) bool {
 	return n >= minCommon && 2*n >= len(c.messages)
 }
 
+// NameOf returns what a part of the table may be called.
+func (t *Table) NameOf(part string) string {
+	if name, isKnown := t.names[part]; isKnown {
+		return name
+	}
+	if t.names == nil {
+		t.names = make(map[string]string)
+	}
+	isCommon := t.isCommon
+	if t.Census != nil {
+		isCommon = t.Census.isCommon
+	}
+	t.names[part] = nameOf(part, isCommon)
+	return t.names[part]
+}
+
 // IsRare reports whether few records have a column.
 func (t *Table) IsRare(c *Column) bool { return t.areFew(c.Rows) }
 
@@ -120,10 +139,12 @@ func (t *Table) isCommon(path string) bool {
 	if t.common == nil {
 		t.common = make(map[string]bool)
 		add := func(part string, rows int) {
-			for path := range steps(part) {
-				if !t.areFew(rows) {
-					t.common[path] = true
+			for path, name := range steps(part) {
+				// A busy customer's number is in many records, but a field such as sha256 is in most.
+				if t.areFew(rows) || 2*rows < len(t.Rows) && ofAUser.MatchString(name) {
+					break
 				}
+				t.common[path] = true
 			}
 		}
 		for _, c := range t.Columns {

@@ -40,7 +40,7 @@ func (t *Table) Steady(id []string, differing Differences) (string, error) {
 	var chosen []string
 	for _, part := range append(steady, omitted...) {
 		part = outermost(part, changes)
-		switch name := nameOf(part, t.isCommon); {
+		switch name := t.NameOf(part); {
 		case slices.Contains(chosen, part):
 		case name != part:
 			return "", cantNameAll(name)
@@ -64,7 +64,7 @@ func (t *Table) differs(c *Column, all Differences) bool {
 		return is
 	}
 	for part := range all {
-		if t.IsRare(c) && part == nameOf(c.Part, t.isCommon) {
+		if part == t.NameOf(c.Part) {
 			return true
 		}
 		if whole := partOfTime.ReplaceAllString(c.Part, "."); whole != c.Part && strings.HasPrefix(part, whole) {
@@ -92,7 +92,7 @@ func (t *Table) steadyOmissions(id []string, changes map[string]bool) (steady []
 		c.readName()
 		switch {
 		case o.IsPartial && (o.Part == "" || changes[o.Part]):
-			unnamed = append(unnamed, nameOf(o.Part, t.isCommon))
+			unnamed = append(unnamed, t.NameOf(o.Part))
 		case !changes[o.Part] && !c.namesTrace && !slices.Contains(id, o.Part):
 			steady = append(steady, o.Part)
 		}

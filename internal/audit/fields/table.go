@@ -18,6 +18,9 @@ import (
 type Table struct {
 	Deliveries match.Deliveries // these headers are not columns, but part of each row's Scope
 	Ignored    []*Column        // Compare treats another value in these like another time
+	// Census says which fields may be named. A table of a few messages needs one: the keys of a map look common there,
+	// since a message and its repeats all have them.
+	Census *Census
 
 	Rows    []Row
 	Columns []*Column
@@ -26,6 +29,7 @@ type Table struct {
 	byPart  map[string]*Column
 	omitted map[identity.Omission]int // in how many rows
 	common  map[string]bool           // see isCommon; nil after a change
+	names   map[string]string         // see NameOf; likewise
 }
 
 // Row is a record.
@@ -56,11 +60,12 @@ func (r *Row) Get(c *Column) (Cell, bool) {
 
 // Column is a part that some records have, such as json:order.id.
 type Column struct {
-	Number int
-	Part   string
-	Kind   identity.Kind
-	Rows   int // how many rows have it
-	Keys   int // how many of its values equal the record key
+	Number  int
+	Part    string
+	Kind    identity.Kind
+	Rows    int // how many rows have it
+	Keys    int // how many of its values equal the record key
+	Longest int // the bytes of its longest value
 	// These describe whole numbers, and the numbers in codes such as A-1041.
 	Numbers  int
 	Min, Max float64
@@ -87,7 +92,7 @@ func (t *Table) Column(part string) *Column { return t.byPart[part] }
 
 // Add appends a row. parts are the record's candidates. Steady needs to know what they omit.
 func (t *Table) Add(record *identity.Record, parts []identity.Candidate, omitted ...identity.Omission) {
-	t.common = nil
+	t.common, t.names = nil, nil
 	for _, o := range omitted {
 		t.omit(o)
 	}
@@ -157,6 +162,7 @@ func (c *Column) observe(p *identity.Candidate, hasFields bool, record *identity
 		shape = Message
 	}
 	c.Rows++
+	c.Longest = max(c.Longest, len(text))
 	c.texts += xxhash.Sum64(text)
 	c.shapes[shape]++
 	if shape == Time && isDistant(text, record.Timestamp) {

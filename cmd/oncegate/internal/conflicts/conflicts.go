@@ -37,7 +37,7 @@ func (f Finding) Parts() string {
 
 // with returns the finding with the conflicts of a sample added.
 func (f Finding) with(ctx context.Context, e *examination) Finding {
-	var table fields.Table // has a stored message, and then its conflict
+	table := fields.Table{Census: e.census} // has a stored message, and then its conflict
 	for _, p := range e.pairs {
 		if p.original == nil {
 			f.Unread++

@@ -35,10 +35,10 @@ type examination struct {
 	sizer  plan.Sizer
 	id     *identity.Identity
 	reader identity.Reader
-	census *fields.Census // may be nil
-	pairs  []*pair        // by the places of their originals
-	bytes  int            // of the originals
-	looks  int            // at stored records
+	census *fields.Census
+	pairs  []*pair // by the places of their originals
+	bytes  int     // of the originals
+	looks  int     // at stored records
 }
 
 // pair is a skipped record with its original.
@@ -63,6 +63,7 @@ const (
 
 func (s *Study) newExamination(ctx context.Context, sample *counts.Sample, pace budget) (e *examination, err error) {
 	e = &examination{Sample: sample, study: s, pace: pace, reader: identity.Reader{Registry: s.Registry, Topic: sample.Topic}}
+	e.census = new(fields.Census)
 	e.sizer.MaxGap = nearBytes
 	if e.id, err = identity.Of(sample.Identity); err != nil {
 		return nil, err
@@ -208,7 +209,7 @@ func (e *examination) searchBatch(ctx context.Context, h *wire.BatchHeader, raw 
 
 func (e *examination) needsUsualFields() bool {
 	const maxLooks = 200 // a topic may have only a few ids
-	return e.census != nil && !e.census.IsFull() && e.looks < maxLooks
+	return !e.census.IsFull() && e.looks < maxLooks
 }
 
 // match makes record i the original of the pairs that have its id. It reports false if it can't tell.

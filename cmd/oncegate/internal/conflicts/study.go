@@ -36,8 +36,7 @@ type Study struct {
 	Registry *identity.Registry // may be nil
 	Log      *zap.Logger
 
-	client   kafkalog.LeaderClient
-	censuses recent.Map[[16]byte, *fields.Census] // only for the goroutine of the repeats
+	client kafkalog.LeaderClient
 
 	mu        sync.Mutex
 	conflicts map[counts.RuleTopic]Finding
@@ -66,7 +65,6 @@ func (s *Study) Start(from *counts.Messages) (stop func()) {
 	s.conflicts = make(map[counts.RuleTopic]Finding)
 	s.repeats = make(map[counts.RuleTopic]Repeats)
 	s.lossAt = make(map[string]time.Time)
-	s.censuses.Min = censusTopics
 	from.ConflictSamples.Listen()
 	from.RepeatSamples.Listen()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -85,6 +83,7 @@ func (s *Study) Sweep() { s.client.Sweep(time.Now()) }
 
 func (s *Study) run(ctx context.Context, samples *counts.Samples, add func(context.Context, *examination)) {
 	pace := newBudget()
+	censuses := recent.Map[[16]byte, *fields.Census]{Min: censusTopics}
 	for pace.awaitSample(ctx) == nil { // waiting before the choice gets the newest sample
 		sample := samples.Next(ctx)
 		if sample == nil {
@@ -92,6 +91,10 @@ func (s *Study) run(ctx context.Context, samples *counts.Samples, add func(conte
 		}
 		within, cancel := context.WithTimeout(ctx, sampleTimeout)
 		if e, err := s.newExamination(within, sample, pace); err == nil {
+			if earlier, isKnown := censuses.Get(e.TopicID); isKnown {
+				e.census = earlier
+			}
+			censuses.Put(e.TopicID, e.census)
 			add(within, e)
 			s.checkLosses(within, e)
 		}
@@ -108,11 +111,6 @@ func (s *Study) addConflicts(ctx context.Context, e *examination) {
 }
 
 func (s *Study) addRepeats(ctx context.Context, e *examination) {
-	e.census, _ = s.censuses.Get(e.TopicID)
-	if e.census == nil {
-		e.census = new(fields.Census)
-	}
-	s.censuses.Put(e.TopicID, e.census)
 	e.readOriginals(ctx)
 	before := s.repeats[e.RuleTopic] // no other goroutine writes
 	found := before.with(ctx, e)

@@ -126,3 +126,23 @@ func TestARepeatThatCantBeComparedIsNoAllClear(t *testing.T) {
 		}
 	}
 }
+
+// A message and its conflict both have the key. That does not make it the name of a field.
+func TestConflictsDoNotShowTheKeysOfAMap(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"secret%c@example.com", "secret%c"} {
+		shares := func(sum int) *raw.Batch {
+			b := payments(0, 0)
+			for n := range b.Values {
+				b.Values[n] = fmt.Appendf(nil, `{"id":%d,"by":{%q:%d},"total":{"sum":%[3]d}}`, n, fmt.Sprintf(key, 'a'+n), sum)
+			}
+			return b
+		}
+		r := newPageWith(t, byField("id"))
+		r.twice(shares(1), shares(2))
+		r.await(notice.MayBeLost, "json:by")
+		if _, text := r.get("/api/state"); strings.Contains(text, "secret") || !strings.Contains(text, "json:by, json:total.sum") {
+			t.Errorf("the page has %s", text)
+		}
+	}
+}
