@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/sorting"
@@ -22,6 +23,8 @@ type Rule struct {
 	Conflicts int64 `json:"conflicts"`
 	// InTransactions are committed records. A rule neither leaves them out nor remembers them.
 	InTransactions int64 `json:"in_transactions"`
+	// NewDeliveries have the id of another record, but other delivery headers. The window does not limit them.
+	NewDeliveries int64 `json:"new_deliveries"`
 	// Names are the headers and fields that the records have, if none has an id.
 	Names []string `json:"names,omitempty"`
 
@@ -42,13 +45,17 @@ type idCheck struct {
 	original    digest        // the last record that the rule would have stored
 	hasOriginal bool
 	names       fields.Common // of the first records without an id
+
+	parts    *identity.Identity // nil for a check by KeyHeader
+	hasMarks bool               // some record has a delivery header
+	previous digest
 }
 
 // maxNamed is how many records are searched for names.
 const maxNamed = 200
 
 func newIDCheck(t *audit.Topic, o *Options) *idCheck {
-	k := &idCheck{window: o.Window, id: records.Identity{
+	k := &idCheck{window: o.Window, parts: o.Identity, id: records.Identity{
 		Header:     o.KeyHeader,
 		Deliveries: o.Deliveries,
 		Registry:   o.Registry,
@@ -82,6 +89,9 @@ func (k *idCheck) read(ctx context.Context, b *audit.Batch) ([]digest, error) {
 	}
 	got, err := records.Assemble(all).ReadKeys(ctx, &k.id)
 	if err != nil {
+		return nil, err
+	}
+	if err := k.groupDeliveries(ctx, all, &got); err != nil {
 		return nil, err
 	}
 	k.InTransactions += count(b.Transactional) * int64(len(all))
@@ -130,6 +140,7 @@ func (k *idCheck) result() *Rule {
 
 // add takes the digests in sorted order. A repeat does not make the window longer.
 func (k *idCheck) add(d *digest) {
+	k.countDelivery(d)
 	switch {
 	case d.transactional || k.skipsTopic:
 	case k.hasOriginal && d.repeats(&k.original, k.window):
@@ -147,6 +158,7 @@ func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
 	note(o.Identity != nil && r.withID > 0 || r.LeftOut != found, "records that an enforced rule with this id would have left out: %d", r.LeftOut)
 	note(r.Conflicts > 0, "duplicates by id whose record key or value differs from the original's: %d; if they are messages of their own, a rule with this id loses them", r.Conflicts)
 	note(r.InTransactions > 0 && r.LeftOut != found, "records of committed transactions: %d; rules don't apply to them", r.InTransactions)
+	note(r.NewDeliveries > 0, "new deliveries, with a known id but other delivery headers: %d; %s", r.NewDeliveries, match.IfMarksWereCopied)
 	note(r.skipsTopic, "the topic is compacted: a rule by record key or content is not enforced there, unless it has compacted=enforce")
 	if o.Identity == nil {
 		return

@@ -29,6 +29,7 @@ func (r *Result) judge(o Options) string {
 		unseen = append(unseen, fmt.Sprintf("no record has %s, so none was compared by id; --suggest looks for their id", r.Rule.Identity))
 	case r.Rule != nil:
 		add(r.Rule.withoutID, "have no id, and were not compared by it")
+		add(r.Rule.NewDeliveries, "have a known id, but count as new deliveries")
 	case !o.Content:
 		add(r.Unsequenced, "have no sequence number, and were not checked")
 	}

@@ -104,3 +104,7 @@ func LooksLikeCounter(header string) bool {
 	}
 	return false
 }
+
+// IfMarksWereCopied is the advice about new deliveries that were found in a topic.
+const IfMarksWereCopied = "a rule stores them, as a retry topic needs; in any other topic they may be duplicates, " +
+	"so don't let its producer copy the headers of its input (docs/reference/rules.md#new-deliveries)"
