@@ -37,7 +37,7 @@ type Suggestion struct {
 	WithDeadLetter  string   `json:"with_dead_letter"`
 	Identity        string   `json:"identity"`
 	Window          string   `json:"window,omitempty"`  // if the default is too short
-	Compare         string   `json:"compare,omitempty"` // if repeats have a new time or trace in their value
+	Compare         string   `json:"compare,omitempty"` // what must be equal in a true repeat
 	Sure            bool     `json:"sure"`              // there are no doubts: all repeats are equal, byte for byte
 	Doubts          []Remark `json:"doubts"`
 	WithID          int      `json:"with_id"`    // records
@@ -45,7 +45,8 @@ type Suggestion struct {
 	Apart           *Apart   `json:"apart"`      // nil without duplicates
 	RepeatsDifferIn []string `json:"repeats_differ_in"`
 
-	deadLetter string // the topic
+	deadLetter   string // the topic
+	lacksCompare bool   // the user has to choose its parts
 }
 
 // Apart says how far duplicates are from their originals, by their timestamps.
@@ -152,7 +153,7 @@ func (s *Suggestion) write(b *strings.Builder, records int) {
 	if len(s.RepeatsDifferIn) > 0 {
 		fmt.Fprintf(b, "they differ from their originals in: %s\n", fields.Some(s.RepeatsDifferIn))
 	}
-	if s.Compare != "" {
+	if s.Compare != "" && len(s.RepeatsDifferIn) > 0 {
 		b.WriteString("with compare=, they don't count as conflicts; a message that differs in one of these parts does\n")
 	}
 	if s.Sure {
@@ -160,6 +161,9 @@ func (s *Suggestion) write(b *strings.Builder, records int) {
 	}
 	section(b, "the sample does not prove that this is an id:", s.Doubts, len(s.Doubts), func(r Remark) string { return "- " + r.Text })
 	fmt.Fprintf(b, "\nto enforce it and keep all that it leaves out, create the topic %s, and set:\n\n  %s\n", s.deadLetter, Setting(s.WithDeadLetter))
+	if s.lacksCompare {
+		b.WriteString("\nfirst add compare= to it, with the fields that must be equal in a true repeat (docs/reference/rules.md#conflicts)\n")
+	}
 }
 
 func section[T any](b *strings.Builder, title string, all []T, show int, line func(T) string) {

@@ -1,11 +1,15 @@
 package suggest
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
 const (
@@ -27,7 +31,7 @@ func (j *judge) advise(window time.Duration) *Advice {
 	for _, t := range j.conflicting {
 		if t.distinct > 1 { // nobody mistakes a constant for an id
 			a.Warnings = append(a.Warnings, Warning{
-				Identity:  t.id.Part,
+				Identity:  t.identity(),
 				WouldLose: t.conflicts,
 				Example:   t.example,
 				DifferIn:  t.differences.Parts(fields.InMore),
@@ -43,7 +47,7 @@ func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 		Identity:        t.identity(),
 		WithID:          t.covered,
 		Duplicates:      t.stopped,
-		RepeatsDifferIn: t.harmless().Parts(fields.InTimes),
+		RepeatsDifferIn: t.harmless.Parts(fields.InTimes),
 		Doubts:          j.doubts(t),
 		deadLetter:      deadLetterOf(j.Topic),
 	}
@@ -57,13 +61,7 @@ func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 			options = " window=" + s.Window
 		}
 	}
-	if t.harmless().InContent() {
-		var err error
-		if s.Compare, err = j.Steady(t.parts(), t.harmless()); err != nil {
-			s.Doubts = append(s.Doubts, Remark{"no_compare", err.Error() + ", so the rule has no compare=, and a repeat with a new time counts as a conflict; " +
-				"if you choose fields yourself, a message that differs only in others counts as a repeat"})
-		}
-	}
+	j.addCompare(&s, t)
 	if s.Compare != "" {
 		options += " compare=" + s.Compare
 	}
@@ -78,9 +76,36 @@ func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 	return s
 }
 
+// addCompare says what must be equal in a true repeat. That is the whole content, unless a repeat may change some of it.
+func (j *judge) addCompare(s *Suggestion, t *trial) {
+	if t.withContent { // such a rule has no conflicts
+		return
+	}
+	isUntriedTime := func(f *field) bool { return t.repeats == 0 && f.role == roleTime && f.Kind != identity.KindHeader }
+	times := partsOf(j.choose(maxSingles, isUntriedTime, (*field).rank))
+	if !t.harmless.InContent() && len(times) == 0 {
+		s.Compare = fields.Content
+		return
+	}
+	steady, err := j.Steady(t.parts(), t.harmless)
+	if err == nil && steady == "" {
+		err = errors.New("no field beside the id stays the same")
+	}
+	if err != nil {
+		s.lacksCompare = true
+		s.Doubts = append(s.Doubts, Remark{"no_compare", err.Error() + ", so the rule has no compare=, and a repeat with a new time counts as a conflict; " +
+			"if you choose fields yourself, a message that differs only in others counts as a repeat"})
+		return
+	}
+	s.Compare = steady
+	if len(times) > 0 {
+		s.Doubts = append(s.Doubts, Remark{"compared_time", "compare= covers " + fields.Some(times) + "; leave out each time that a true repeat changes, or it counts as a conflict"})
+	}
+}
+
 // deadLetterOf returns a name for a topic's dead-letter topic.
 func deadLetterOf(topic string) string {
-	const maxTopicName, suffix = 249, ".left-out"
+	const maxTopicName, suffix = 249, "-skipped"
 	return topic[:min(len(topic), maxTopicName-len(suffix))] + suffix
 }
 
@@ -106,7 +131,7 @@ func (j *judge) doubts(t *trial) []Remark {
 		doubt(true, "may_be_duplicates", "nothing shows whether %s is new at each attempt; look at the program that sends it", fields.Short(f.Part))
 	}
 	doubt(t.unequal > 0, "repeats_differ", "repeats that differ from their originals in %s: %d; if that makes them messages of their own, they are lost",
-		fields.Some(t.harmless().Parts(fields.InTimes)), t.unequal)
+		fields.Some(t.harmless.Parts(fields.InTimes)), t.unequal)
 	doubt(t.repeats == 0, "no_duplicates", "none of the %d records that were read repeats an id, so nothing shows that a message keeps it when it is sent again; "+
 		"to count in the whole topic, run audit with --by and this identity", len(j.Rows))
 	doubt(j.isCompacted(), "compacted", "compaction may have removed updates that have the same %s; enforce would lose such updates", id)
@@ -114,6 +139,8 @@ func (j *judge) doubts(t *trial) []Remark {
 	switch {
 	case t.withContent:
 		doubt(true, "shared", "some messages share their %s with another; +content keeps them apart, but also stores a repeat that differs", id)
+	case t.marks != nil:
+		doubt(true, "marks", "messages with one %s differ in %s, as if sent again on purpose; make such a counter part of the id, %s", id, fields.Some(partsOf(t.marks)), notice.OnlyIfKept)
 	case t.second != nil:
 		doubt(true, "meaning", "if two messages can have the same %s and the same %s, the second is lost", id, fields.Short(t.second.Part))
 	default:
@@ -153,6 +180,8 @@ func (j *judge) addNotes() {
 	}
 	switch {
 	case a.Suggestion != nil:
+		deliveries := j.newDeliveries(j.fit[0])
+		note(deliveries > 0, "new deliveries, with a known id but other delivery headers: %d; %s", deliveries, match.IfMarksWereCopied)
 	case len(j.Rows) == 0:
 		a.NoRule = &Remark{"empty", "there are no records to look at"}
 	case j.contents < minMessages && len(j.Rows) < manyMessages:
@@ -165,6 +194,8 @@ func (j *judge) addNotes() {
 		"records with the record key and value of an earlier one: %d; if equal messages are never meant, a rule by content stops them", equal)
 	note(a.Sampled, "this is a sample from the partitions' ends: older records, and repeats that lie further apart, were not seen; --sample and --memory make it larger, and --by IDENTITY reads everything")
 	note(j.isDebezium(), "these look like Debezium's change events: a row has many, and several rows can share one position in the log; the manual has a recipe for them, from PostgreSQL and from MySQL")
+	note(j.Column("json:headers.task") != nil && j.Column("json:properties.delivery_tag") != nil,
+		"these look like Celery's tasks, which keep their id when they are retried or replaced; take the id from docs/recipes.md#celery")
 	note(j.opaque > 0, "values that begin like those of a Schema Registry: %d; if they are Avro, set SCHEMA_REGISTRY_URL to see their fields", j.opaque)
 	note(j.uncommitted > 0, "records of aborted or open transactions, which were not looked at: %d", j.uncommitted)
 	note(j.isCompacted(), "the topic is compacted: duplicates and updates may be gone already")

@@ -33,7 +33,7 @@ func fieldsOf(s *Sample) []field {
 		case s.IsTime(c):
 			f.role = roleTime
 		}
-		if s.IsRare(c) {
+		if s.IsRare(c) || s.NameOf(c.Part) != c.Part {
 			continue
 		}
 		cells = cells[:0]

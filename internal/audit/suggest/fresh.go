@@ -6,74 +6,84 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
-	"github.com/oncegate/oncegate/internal/ids/identity"
-	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // A sender may make a new UUID at each attempt, as many relays of an outbox do. That field looks like a perfect id, and the
 // right id seems to repeat with other content. Two equal events with ids of their own look exactly the same. So the advice
 // names both candidates, and enforces neither.
 
-// maxFresh is how many random fields are tried.
-const maxFresh = 4
+// How many fields are tried as the only fresh one, and as marks.
+const maxFresh, maxMarks = 4, 4
 
-// freshField is a random field in which some records differ, while all else but times and traces is equal.
+// freshField is a random field in which some records differ, while their message seems to be the same.
 type freshField struct {
 	*field
-	twins      []*fields.Column // and what else changes with it
-	also       []string         // the names of those others
-	lookalikes int              // such records
-	stable     *trial           // an id that they share; may be nil
+	also       []*field // what else changes with it
+	lookalikes int      // such records
+	stable     *trial   // an id that they share; may be nil
 }
 
-// tryFresh looks for a field that may be new at each attempt. If the attempts share another id, that becomes the first choice.
+// tryFresh looks for fields that may be new at each attempt. If the attempts share another id, that becomes the first choice.
+// It leaves as little aside as it can: one field, then all that may describe an attempt, and then counters, too. A counter
+// comes last, since it marks messages of their own if some repeats keep it.
 func (j *judge) tryFresh() {
-	isRandom := func(f *field) bool {
-		isSnowflake := f.role.namesMessage() && f.Numbers == f.Rows && f.Min >= vast
-		return (f.shape == fields.Random || isSnowflake) && f.role != roleTrace && f.Kind != identity.KindCloudEvents && f.distinct*2 > f.Rows
-	}
-	for _, f := range j.choose(maxFresh, isRandom, (*field).rank) {
-		fresh := &freshField{field: f, twins: j.Twins(f.Column)}
-		fresh.lookalikes = j.Lookalikes(fresh.twins)
-		if fresh.lookalikes == 0 {
-			j.addCompanions(fresh)
-		}
-		if fresh.lookalikes == 0 {
+	random := j.choose(maxSingles, (*field).mayBeFresh, (*field).rank)
+	for _, f := range random[:min(len(random), maxFresh)] {
+		lookalikes := j.Lookalikes(j.Twins(f.Column))
+		if lookalikes == 0 {
 			continue
 		}
-		fresh.stable = j.stableBeside(fresh)
-		if fresh.stable != nil {
-			j.fresh = fresh
-			j.putFirst(fresh.stable)
+		if j.tryBeside([]*field{f}) {
 			return
 		}
-		if j.fresh == nil && fresh.also == nil { // with so much left aside, only a shared id is a sign
-			j.fresh = fresh
+		if j.fresh == nil {
+			j.fresh = &freshField{field: f, lookalikes: lookalikes}
 		}
+	}
+	// With so much left aside, only a shared id is a sign.
+	aside := j.choose(maxSingles, (*field).mayBeOfAttempt, (*field).rank)
+	if !slices.ContainsFunc(aside, (*field).mayBeFresh) || j.tryBeside(aside) {
+		return
+	}
+	if counters := j.choose(maxSingles, (*field).mayCountAttempts, (*field).rank); len(counters) > 0 {
+		j.tryBeside(append(aside, counters...))
 	}
 }
 
-// addCompanions counts the lookalikes again, without the fields whose names say that they belong to an attempt: its number,
-// the relay that has made it, or a second id that never repeats.
-func (j *judge) addCompanions(fresh *freshField) {
-	for _, f := range j.all {
-		isRelay := f.Kind == identity.KindHeader && wordsOf(f.Part).hasAny(words{"relay", "host", "hostname", "pod", "instance"})
-		isSecondID := f.role.namesMessage() && f.shape == fields.Random && f.distinct == f.Rows
-		isAttempt := f.role == roleCounter && match.LooksLikeCounter(f.Part)
-		if (isRelay || isSecondID || isAttempt) && fresh.role.namesMessage() && f.distinct > 1 && !slices.Contains(fresh.twins, f.Column) {
-			fresh.twins, fresh.also = append(fresh.twins, f.Column), append(fresh.also, f.Part)
-		}
+// tryBeside reports whether an id has repeats that differ only in some fields. The best one becomes the suggestion.
+func (j *judge) tryBeside(aside []*field) bool {
+	all := j.stableBeside(aside)
+	if len(all) == 0 {
+		return false
 	}
-	if fresh.also != nil {
-		fresh.lookalikes = j.Lookalikes(fresh.twins)
-	}
+	stable := slices.MinFunc(all, j.better)
+	changing := stable.changing(aside)
+	random := changing[slices.IndexFunc(changing, (*field).mayBeFresh)]
+	twins := j.Twins(random.Column)
+	also := slices.DeleteFunc(changing, func(f *field) bool { return slices.Contains(twins, f.Column) })
+	j.fresh = &freshField{field: random, also: also, lookalikes: j.Lookalikes(append(twins, j.withTwins(also)...)), stable: stable}
+	j.putFirst(stable)
+	return true
 }
 
-// stableBeside judges the sample again, as if a fresh field were a trace. It returns the best id that then has repeats which
-// differ in that field, or nil.
-func (j *judge) stableBeside(fresh *freshField) *trial {
-	j.Ignored = fresh.twins
+func (j *judge) withTwins(all []*field) (columns []*fields.Column) {
+	for _, f := range all {
+		columns = append(columns, j.Twins(f.Column)...)
+	}
+	return columns
+}
+
+// changing returns those of some fields in which the repeats differ from their originals.
+func (t *trial) changing(among []*field) []*field {
+	return slices.DeleteFunc(slices.Clone(among), func(f *field) bool { return t.harmless[f.Part] == fields.Equal })
+}
+
+// stableBeside judges the sample again, as if some fields were traces. It returns the ids that then have repeats with a new
+// random field.
+func (j *judge) stableBeside(aside []*field) []*trial {
+	j.Ignored = j.withTwins(aside)
 	defer func() { j.Ignored = nil }()
+	isRenewed := func(t *trial) bool { return slices.ContainsFunc(t.changing(aside), (*field).mayBeFresh) }
 	again := *j
 	again.fit, again.conflicting = nil, nil
 	for _, before := range j.conflicting {
@@ -81,16 +91,38 @@ func (j *judge) stableBeside(fresh *freshField) *trial {
 		if t.conflicts > 0 {
 			again.conflicting = append(again.conflicting, t)
 		}
+		if isRenewed(t) {
+			t = again.withMarks(t)
+		}
 		if again.mayBeStable(t) {
 			again.fit = append(again.fit, t)
 		}
 	}
 	again.tryPairs()
-	again.fit = slices.DeleteFunc(again.fit, func(t *trial) bool { return t.differences[fresh.Part] != fields.InTimes })
-	if len(again.fit) == 0 {
-		return nil
+	fit := slices.DeleteFunc(again.fit, func(t *trial) bool { return !isRenewed(t) })
+	return slices.DeleteFunc(slices.Clone(fit), func(t *trial) bool { return t.isTooCoarse(aside, fit) })
+}
+
+// isTooCoarse reports whether an id's repeats differ in what is rather their id, as the payments of one order or customer do.
+func (t *trial) isTooCoarse(aside []*field, rivals []*trial) bool {
+	changing := t.changing(aside)
+	return slices.ContainsFunc(changing, func(f *field) bool {
+		isKept := slices.ContainsFunc(rivals, func(rival *trial) bool { return rival.id == f })
+		isOfThing := t.id.role == roleThing && len(changing) > 1 && (f.role == roleNamed || f.role == roleID) && !f.isInEnvelope()
+		return isKept && f.rank() >= t.id.rank() || isOfThing
+	})
+}
+
+// withMarks adds the counters to an id that tell its conflicts from their originals, while its repeats keep them.
+func (j *judge) withMarks(t *trial) *trial {
+	differs := func(f *field) bool { return f.mayBeMark() && t.differences[f.Part] == fields.InMore }
+	for _, mark := range j.choose(maxMarks, differs, func(f *field) role { return role(number(f.mayCountAttempts())) }) {
+		wider := j.try(&trial{id: t.id, marks: append(slices.Clone(t.marks), mark)})
+		if wider.conflicts < t.conflicts && wider.repeats >= t.repeats && wider.covered == t.covered && wider.canBeWritten() {
+			t = wider
+		}
 	}
-	return slices.MinFunc(again.fit, j.better)
+	return t
 }
 
 // mayBeStable asks less of an id than trySingles does. Otherwise the advice would be the fresh field alone, under which an
@@ -111,7 +143,7 @@ func (j *judge) mayBeStable(t *trial) bool {
 func (j *judge) putFirst(stable *trial) {
 	j.fit = slices.Insert(j.fit, 0, stable)
 	j.conflicting = slices.DeleteFunc(j.conflicting, func(t *trial) bool {
-		return stable.second == nil && slices.Contains(j.Twins(stable.id.Column), t.id.Column)
+		return len(stable.parts()) == 1 && slices.Contains(j.Twins(stable.id.Column), t.id.Column)
 	})
 	if stable.conflicts > 0 {
 		j.conflicting = append(j.conflicting, stable)
@@ -123,14 +155,14 @@ func (j *judge) lookalikes() *Lookalikes {
 	if j.fresh == nil {
 		return nil
 	}
-	l := &Lookalikes{Records: j.fresh.lookalikes, Random: j.fresh.Part, also: j.fresh.also}
+	l := &Lookalikes{Records: j.fresh.lookalikes, Random: j.fresh.Part, also: partsOf(j.fresh.also)}
 	if j.fresh.stable != nil {
 		l.Stable = j.fresh.stable.identity()
 	}
 	return l
 }
 
-// Lookalikes are records that equal an earlier one but for times, traces and one random field.
+// Lookalikes are records that equal an earlier one but for times, traces, a random field, and what changes with it.
 type Lookalikes struct {
 	Records int    `json:"records"`
 	Stable  string `json:"stable"` // their id if they are duplicates; empty if they share none
@@ -140,13 +172,11 @@ type Lookalikes struct {
 }
 
 func (l *Lookalikes) text() string {
-	but := "times"
-	if l.also != nil {
-		but += ", " + fields.Some(l.also)
-	}
-	text := fmt.Sprintf("%d records may be duplicates: each equals an earlier one, but for %s and one random field. Only you can know:\n", l.Records, but)
+	parts := fields.Some(append([]string{l.Random}, l.also...))
+	text := fmt.Sprintf("%d records may be duplicates: each equals an earlier one, but for times and %s. Only you can know:\n", l.Records, parts)
 	if l.Stable != "" {
-		text += fmt.Sprintf("  - the id is %s if the sender makes a new %s at each attempt\n", fields.Short(l.Stable), fields.Short(l.Random))
+		text += fmt.Sprintf("  - the id is %s if the sender makes a new %s at each attempt; its rule comes first, since the other would stop none of them\n",
+			fields.Short(l.Stable), fields.Short(l.Random))
 	} else {
 		text += fmt.Sprintf("  - if the sender makes a new %s at each attempt, let it take an id from its data instead\n", fields.Short(l.Random))
 	}

@@ -2,6 +2,7 @@ package suggest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -36,6 +37,15 @@ func TestAnAttemptChangesMoreThanOneUUID(t *testing.T) {
 		"two ids": func(g *generator, payment string, _ int) {
 			withHeaders(g.json(`{%s,"eventId":%q}`, payment, g.uuid()), "id", g.uuid())
 		},
+		"a request's id, and a header of an unknown tracer": func(g *generator, payment string, _ int) {
+			withHeaders(g.json(`{%s}`, payment), "correlation_id", g.uuid(), "zz-ctx", fmt.Sprint("\x1b\xed", g.now()))
+		},
+		"three fields with unknown names": func(g *generator, payment string, _ int) {
+			g.json(`{%s,"nonce":%q,"ticket":%q,"via":{"tag":%q}}`, payment, g.uuid(), g.uuid(), g.uuid())
+		},
+		"a mesh's counter, and its id": func(g *generator, payment string, attempt int) {
+			withHeaders(g.json(`{%s}`, payment), "x-request-id", g.uuid(), "x-envoy-attempt-count", fmt.Sprint(attempt))
+		},
 		"a Snowflake id": func(g *generator, payment string, _ int) {
 			g.json(`{%s,"eventId":%d}`, payment, (g.now()-1288834974657)<<22|g.Int64N(1<<22))
 		},
@@ -50,7 +60,64 @@ func TestAnAttemptChangesMoreThanOneUUID(t *testing.T) {
 				}
 			})
 			b.produce(g.records)
-			b.expect(b.advise(Options{}), "rule=json:payment_id sure=false doubt=may_be_duplicates")
+			a := b.advise(Options{})
+			b.expect(a, "rule=json:payment_id sure=false doubt=may_be_duplicates")
+			if text := a.Text(9); len(a.Warnings) > 0 || !strings.Contains(text, "100 records may be duplicates") || !strings.Contains(text, "events of their own") {
+				t.Error("want the count and the doubt, and no warning against the id")
+			}
+		})
+	}
+}
+
+// As in Celery, each task has a new tag and names its process. A worker sends some again on purpose, and counts that.
+func TestTasksWithRepeatsAndMarks(t *testing.T) {
+	g, b := newGenerator(), newBroker(t, "delete")
+	processes := []string{g.uuid(), g.uuid(), g.uuid()}
+	send := func(n, process, retries, nesting int) {
+		g.json(`{"body":%d,"headers":{"id":"pay-%[1]d","retries":%d,"nesting":%d,"origin":"gen%d@shop"},"properties":{"reply_to":%q,"tag":%q}}`,
+			n, retries, nesting, process, processes[process], g.uuid())
+	}
+	for n := range 200 {
+		send(n, 0, 0, 0)
+	}
+	for n := range 20 {
+		send(n, 1, 0, 0)
+		send(n+50, 2, 1, 0)
+		send(n+100, 2, 0, 1)
+	}
+	b.produce(g.records)
+	b.expect(b.advise(Options{}), "rule=json:headers.id+json:headers.retries+json:headers.nesting doubt=marks warning=json:headers.id")
+}
+
+func TestNotEachRandomPartBelongsToAnAttempt(t *testing.T) {
+	for name, c := range map[string]struct {
+		want string
+		send func(g *generator, shared string)
+	}{
+		"a payload": {"json:event_id", func(g *generator, order string) {
+			g.json(`{"order_id":%q,"event_id":%q,"data":%q}`, order, g.uuid(), g.uuid()+g.uuid())
+		}},
+		"another product": {"json:event_id", func(g *generator, order string) {
+			g.json(`{"order_id":%q,"event_id":%q,"product_id":%q}`, order, g.uuid(), g.uuid())
+		}},
+		"a customer's next payment": {"json:event_id", func(g *generator, customer string) {
+			g.json(`{"customer_id":%q,"event_id":%q,"payment_id":%q}`, customer, g.uuid(), g.uuid())
+		}},
+		"an id that the attempts keep": {"json:payment_id", func(g *generator, order string) {
+			payment := g.uuid()
+			for range 1 + g.IntN(2) {
+				g.json(`{"order_id":%q,"event_id":%q,"nonce":%q,"payment_id":%q}`, order, g.uuid(), g.uuid(), payment)
+			}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g, b := newGenerator(), newBroker(t, "delete")
+			g.messages(300, func(int) func() {
+				shared := g.uuid()
+				return func() { c.send(g, shared) }
+			})
+			b.produce(g.records)
+			b.expect(b.advise(Options{}), "rule="+c.want)
 		})
 	}
 }

@@ -150,7 +150,7 @@ func (j *judge) tryPairs() {
 	for _, first := range firsts[:min(len(firsts), maxFirsts)] {
 		var fit []*trial
 		for _, second := range seconds {
-			if second == first.id {
+			if second == first.id || slices.Contains(j.Ignored, second.Column) {
 				continue
 			}
 			t := j.try(&trial{id: first.id, second: second})
@@ -222,7 +222,14 @@ func (t *trial) parts() []string {
 	case t.withContent:
 		return []string{t.id.Part, "content"}
 	}
-	return []string{t.id.Part}
+	return append([]string{t.id.Part}, partsOf(t.marks)...)
+}
+
+func partsOf(all []*field) (parts []string) {
+	for _, f := range all {
+		parts = append(parts, f.Part)
+	}
+	return parts
 }
 
 func (t *trial) identity() string { return strings.Join(t.parts(), "+") }

@@ -280,6 +280,16 @@ var situations = []struct {
 			g.json(`{"event_id":%q}`, g.uuid())
 		}
 	}},
+	{"no duplicates, and a time", "rule=json:event_id doubt=compared_time", func(g *generator) {
+		for i := range 300 {
+			g.json(`{"event_id":%q,"amount":%d,"sent_at":%d}`, g.uuid(), i, g.now())
+		}
+	}},
+	{"a map with the addresses and numbers of a few users", "warning=json:order_id differ=json:by", func(g *generator) {
+		for i := range 300 {
+			g.json(`{"order_id":"A-%d","by":{"SECRET@shop":%q,"SECRET-%d":%q}}`, i/2, g.uuid(), i%5, g.uuid())
+		}
+	}},
 	{"a few messages share an id", "rule=json:event_id+content warning=json:event_id doubt=shared", func(g *generator) {
 		g.equal(300, func(i int) *kgo.Record { return g.json(`{"event_id":"E-%d","amount":%d}`, i%299, i) })
 	}},
@@ -423,7 +433,7 @@ func TestSituations(t *testing.T) {
 
 func TestRepeatsWithANewTimeGetCompare(t *testing.T) {
 	t.Parallel()
-	for want, newTime := range map[string]int64{" compare=json:amount+json:to": 1, "": 0} {
+	for want, newTime := range map[string]int64{" compare=json:amount+json:to": 1, " compare=content": 0} {
 		b, g := newBroker(t, "delete"), newGenerator()
 		g.messages(300, func(int) func() {
 			id, amount, sent := g.uuid(), g.IntN(500), g.now()
@@ -458,6 +468,18 @@ func TestARandomFieldMayBeNewAtEachAttempt(t *testing.T) {
 	}
 }
 
+func TestNewDeliveriesAreCounted(t *testing.T) {
+	t.Parallel()
+	b, g := newBroker(t, "delete"), newGenerator()
+	for i := range 140 {
+		withHeaders(g.json(`{"event_id":"E-%d"}`, i%100), "retry_topic-attempts", fmt.Sprint(i/100))
+	}
+	b.produce(g.records)
+	if !strings.Contains(b.advise(Options{}).Text(0), "other delivery headers: 40;") {
+		t.Error("no note counts them")
+	}
+}
+
 func TestAvroWithoutRegistry(t *testing.T) {
 	t.Parallel()
 	b, g := newBroker(t, "delete"), newGenerator()
@@ -478,7 +500,7 @@ func TestRepeatsFarApart(t *testing.T) {
 	g.repeat(last)
 	b.produce(g.records)
 	s := b.advise(Options{}).Suggestion
-	if s.Rule != "t json:event_id enforce window=6d" || s.Duplicates != 21 || *s.Apart != (Apart{Median: 1000, Max: 3 * day.Milliseconds(), BeyondWindow: 1}) {
+	if s.Rule != "t json:event_id enforce window=6d compare=content" || s.Duplicates != 21 || *s.Apart != (Apart{Median: 1000, Max: 3 * day.Milliseconds(), BeyondWindow: 1}) {
 		t.Errorf("%+v, %+v", s, s.Apart)
 	}
 }

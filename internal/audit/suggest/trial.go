@@ -1,7 +1,6 @@
 package suggest
 
 import (
-	"maps"
 	"math"
 	"slices"
 
@@ -11,8 +10,9 @@ import (
 
 // trial is what an identity does with the sample.
 type trial struct {
-	id, second  *field // second is nil unless it is a pair
-	withContent bool   // the identity ends with +content
+	id, second  *field   // second is nil unless it is a pair
+	marks       []*field // further parts, which count how often a message was sent again on purpose
+	withContent bool     // the identity ends with +content
 
 	covered   int     // records that have the id
 	withValue int     // those of them that are not tombstones
@@ -25,19 +25,13 @@ type trial struct {
 	conflicts   int                // records that have an earlier one's id, and differ from it in more
 	example     Example            // the first conflict
 	differences fields.Differences // of repeats and conflicts
-}
-
-// harmless returns the differences without those that make a conflict.
-func (t *trial) harmless() fields.Differences {
-	all := maps.Clone(t.differences)
-	maps.DeleteFunc(all, func(_ string, d fields.Degree) bool { return d == fields.InMore })
-	return all
+	harmless    fields.Differences // of repeats
 }
 
 // sampleID is an id within a sample.
 type sampleID struct {
-	id, second fields.Cell
-	more       uint64
+	id, second  fields.Cell
+	scope, more uint64
 }
 
 func (t *trial) idOf(r row) (k sampleID, ok bool) {
@@ -45,7 +39,12 @@ func (t *trial) idOf(r row) (k sampleID, ok bool) {
 	if ok && t.second != nil {
 		k.second, ok = r.Get(t.second.Column)
 	}
-	k.more = r.Scope
+	k.scope = r.Scope
+	for _, mark := range t.marks {
+		cell, has := r.Get(mark.Column)
+		k.more = (k.more + uint64(cell)) * 0x9e3779b97f4a7c15
+		ok = ok && has
+	}
 	if t.withContent {
 		k.more += r.Content
 	}
@@ -56,7 +55,7 @@ func (t *trial) idOf(r row) (k sampleID, ok bool) {
 func (j *judge) try(t *trial) *trial {
 	type originals struct{ first, stored *row } // stored is the first that a rule remembers
 	seen := make(map[sampleID]originals)
-	t.differences = make(fields.Differences)
+	t.differences, t.harmless = make(fields.Differences), make(fields.Differences)
 	for i := range j.byTime {
 		r := &j.byTime[i]
 		k, ok := t.idOf(*r)
@@ -73,6 +72,7 @@ func (j *judge) try(t *trial) *trial {
 			if degree == fields.InMore {
 				t.addConflict(o.first, r)
 			} else {
+				j.Compare(o.first.Row, r.Row, t.harmless)
 				t.addRepeat(o.stored, r, degree)
 			}
 		}
@@ -113,6 +113,19 @@ func (t *trial) addRepeat(stored, r *row, degree fields.Degree) {
 	}
 }
 
+// newDeliveries counts the records that have another one's id, but other delivery headers.
+func (j *judge) newDeliveries(t *trial) int {
+	ids, deliveries := make(map[sampleID]bool), make(map[sampleID]bool)
+	for _, r := range j.byTime {
+		if k, ok := t.idOf(r); ok && !r.Tombstone {
+			deliveries[k] = true
+			k.scope = 0
+			ids[k] = true
+		}
+	}
+	return len(deliveries) - len(ids)
+}
+
 // A result counts as real if chance would produce it only once in e^beyondChance samples, which is
 // 160,000. That leaves room for the hundreds of pairs that are tried.
 const beyondChance = 12
@@ -126,7 +139,7 @@ func (j *judge) pairEvidence(t *trial) float64 {
 	for _, r := range j.byTime {
 		if k, ok := t.idOf(r); ok && !seen[k] {
 			seen[k] = true
-			firsts[sampleID{id: k.id, more: k.more}]++
+			firsts[sampleID{id: k.id, scope: k.scope}]++
 			seconds[sampleID{second: k.second}]++
 		}
 	}

@@ -1,0 +1,55 @@
+package suggest
+
+import (
+	"strings"
+
+	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
+)
+
+// This file says which fields may describe an attempt to send a message, and not the message. Each framework has its own
+// names for them, so it goes by their values and their place.
+
+// rarelyRepeats reports whether most records have a value of their own.
+func (f *field) rarelyRepeats() bool { return f.distinct*2 > f.Rows }
+
+// mayBeFresh reports whether a field looks like an id that a sender makes.
+func (f *field) mayBeFresh() bool {
+	isSnowflake := f.role.namesMessage() && f.Numbers == f.Rows && f.Min >= vast
+	return (f.shape == fields.Random || isSnowflake) && f.role != roleTrace && f.Kind != identity.KindCloudEvents && f.rarelyRepeats()
+}
+
+// isInEnvelope reports whether a field is a header, or is in an object that stands for headers.
+func (f *field) isInEnvelope() bool {
+	parent := f.Part[:strings.LastIndexByte(f.Part, '.')+1]
+	return f.Kind == identity.KindHeader || wordsOf(parent).hasAny(words{"header", "headers", "meta", "metadata", "properties"})
+}
+
+// mayBeOfAttempt reports whether a true repeat may have another value in a field.
+func (f *field) mayBeOfAttempt() bool {
+	const maxID = 64 // a longer text is rather a payload in Base64
+	switch {
+	case !f.isInEnvelope():
+		return f.mayBeFresh() && f.Longest <= maxID && f.role != roleThing && f.role != roleDigest
+	case wordsOf(f.Part).hasAny(words{"relay", "host", "hostname", "pod", "instance"}):
+		return true
+	case f.role == roleThing:
+		return false
+	case f.Kind == identity.KindHeader && f.rarelyRepeats():
+		return true
+	}
+	// The id or the address of a process is in many messages, and changes at a restart.
+	return f.mayBeFresh() || f.shape == fields.Random || f.shape == fields.Prose
+}
+
+// mayCountAttempts reports whether a field has the name of a counter of retries. They may be a sender's or a consumer's.
+func (f *field) mayCountAttempts() bool {
+	return f.role == roleCounter && match.LooksLikeCounter(f.Part)
+}
+
+// mayBeMark reports whether a field may count how often a framework has sent a message again on purpose.
+func (f *field) mayBeMark() bool {
+	countsFromStart := f.shape == fields.Integer && f.Min <= 1 && f.Max <= maxKinds && f.distinct > 1
+	return countsFromStart && (f.isInEnvelope() || f.mayCountAttempts())
+}
