@@ -133,6 +133,9 @@ func checkKafka(ctx context.Context, environ []string) *check.Report {
 	if err != nil {
 		return report
 	}
+	if cfg.IdempotencyKeysFile != "" && len(cfg.IdempotencyKeys) == 0 {
+		report.NoRules()
+	}
 	checkStamps(bool(cfg.Stamp), peer.Probe(), report)
 	if up := setup.Upstream(&cfg, zap.NewNop()); up.Check() == nil {
 		plan := planOf(&cfg, report)

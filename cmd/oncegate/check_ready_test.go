@@ -152,7 +152,7 @@ func TestCheckBesideARunningOncegate(t *testing.T) {
 	checkWith(t, "STATE_DIR="+dir, "IDEMPOTENCY_KEYS=orders header:id enforce")
 	startProxy(t)
 	admin, before := os.Getenv("ADMIN_ADDRESS"), listing(t, dir)
-	if r := checkJSON(t); !r.Ready || !strings.Contains(faultsOf(r), "an Oncegate runs with this") {
+	if r := checkJSON(t); !r.Ready || strings.Contains(faultsOf(r), "an Oncegate runs with this") {
 		t.Errorf("with its settings: %s", &r)
 	}
 	t.Run("other ports", func(t *testing.T) {
@@ -244,5 +244,19 @@ func TestConfigReadsTheFiles(t *testing.T) {
 				t.Errorf("exit code %d: %s", code, stderr.String())
 			}
 		})
+	}
+}
+
+func TestCheckDoesNotConfirmAFileWithoutRules(t *testing.T) {
+	embedded(t)
+	file := filepath.Join(t.TempDir(), "rules")
+	for _, text := range []string{"", "# orders json:id enforce\n"} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		checkWith(t, "IDEMPOTENCY_KEYS_FILE="+file)
+		if r := checkJSON(t); !strings.HasPrefix(r.String(), "Not confirmed") || !strings.Contains(faultsOf(r), "has no rule") {
+			t.Errorf("with %q: %s", text, &r)
+		}
 	}
 }

@@ -87,7 +87,7 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 		{"one json:id enforce window=30m", true, ""},
 		{"equal json:id enforce", true, ""},
 		{"traced json:id enforce", true, ""},
-		{"requeued json:id enforce", true, ""},
+		{"requeued json:id enforce", true, "have a known id, but count as new deliveries"},
 		{"retimed json:id enforce", true, "differ in json:sent if these are repeats with a new time, add compare=json:cents to the rule"},
 		{"retimed json:id enforce conflict=reject", true, "add compare=json:cents to the rule"},
 		{"retimed json:id enforce compare=json:cents conflict=reject", true, ""},
@@ -97,11 +97,13 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 		{"account json:id enforce compare=json:sent", true, "the json:id and the json:sent of an earlier one, but differ in json:cents"},
 		{"typed json:id enforce", false, "differ in header:type"},
 		{"typed json:id enforce conflict=reject", false, "differ in header:type"},
-		{"typed content enforce window=1d", false, "add the header to the identity"},
+		{"typed content enforce window=1d", false, "add the header to the identity, but only if a true repeat keeps it"},
+		{"retimed json:id enforce", true, "to the identity, but only if a true repeat keeps it"},
+		{"account json:id enforce compare=json:sent", true, "to the id, but only if a true repeat keeps it"},
 		{"deleted json:id enforce", false, "differ in json:deleted_at"},
 		{"account json:id enforce", false, "differ in json:cents"},
 		{"baggage json:id enforce", false, "differ in header:baggage-tag"},
-		{"nested json:id enforce", false, "differ in json:a.0"},
+		{"nested json:id enforce", false, "differ in json:a "},
 	} {
 		checkWith(t, "IDEMPOTENCY_KEYS="+c.rule)
 		r := checkJSON(t)

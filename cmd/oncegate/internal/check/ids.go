@@ -80,6 +80,7 @@ func (c *checker) checkIDs(ctx context.Context, all []topic) {
 			if !rule.skipsCompacted() || !t.compacts() {
 				c.checkRepeats(rule, &found)
 				c.checkCompared(rule, &found)
+				c.checkDeliveries(counts.newDeliveries(), &found)
 			}
 		}
 	}

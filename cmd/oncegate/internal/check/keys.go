@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
 // enforces reports whether one of the rules leaves records out.
@@ -31,6 +32,9 @@ func (r *Rule) skipsCompacted() bool {
 	}
 	return r.By == "key" || r.By == "content" || r.Identity != nil && r.Identity.OnlyKeyOrContent()
 }
+
+// NoRules reports that IDEMPOTENCY_KEYS_FILE has no rule.
+func (r *Report) NoRules() { r.warnOfUnseen(notice.RulesFileEmpty.Text, notice.RulesFileEmpty.Remedy) }
 
 // cannotEnforce reports that no rule can be enforced in this cluster. That is a problem if a rule
 // says enforce, and otherwise a warning.

@@ -36,7 +36,8 @@ type Machine struct {
 // The check does not disturb it.
 func (r *Report) Machine(ctx context.Context, m Machine) {
 	held := m.heldByOncegate(ctx)
-	if held != nil {
+	isTheCheckedOne := held.hasPort(m.Listen) && held.hasPort(m.Admin)
+	if held != nil && !isTheCheckedOne {
 		r.Note("an Oncegate runs with this LISTEN_ADDRESS or ADMIN_ADDRESS, so ports and a STATE_DIR that are in use are assumed to belong to it",
 			"stop it before you start another, or give the other its own")
 	}

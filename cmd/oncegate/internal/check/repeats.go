@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
 // checkRepeats reports what a rule would do to the sampled records that have the id of an earlier
@@ -38,7 +40,7 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	case rule.RejectConflicts:
 		accept = "add dead-letter=TOPIC"
 	case rule.Identity.HasContent():
-		accept = "add dead-letter=TOPIC; if not, add the header to the identity"
+		accept = "add dead-letter=TOPIC; if not, add the header to the identity, " + notice.OnlyIfKept
 	}
 	if s.lettersUnread {
 		accept += ". If they are conflicts that were put back, the rule can stay; the check could not read " + rule.DeadLetter + " to see that"
@@ -55,7 +57,7 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 		c.Note(text, "unless they are repeats, correct the rule before you enforce it; "+findID)
 	case retimed > 0 && s.otherContent > 0 && !rule.DropConflicts:
 		c.Note("enforce would leave out "+count(retimed)+": they "+same,
-			"if these are repeats with a new time, "+addCompare+", so that only real conflicts count; if each time is an event of its own, add that field to the identity")
+			"if these are repeats with a new time, "+addCompare+", so that only real conflicts count; if each time is an event of its own, add that field to the identity, "+notice.OnlyIfKept)
 	}
 }
 
@@ -72,7 +74,14 @@ func (c *checker) checkCompared(rule *Rule, s *Sample) {
 	if s.uncompared > 0 {
 		c.Note(fmt.Sprintf("enforce would leave out %d of the newest %d records of %s as repeats: they have the %s and the %s of an earlier one, but differ in %s",
 			s.uncompared, s.Records, s.Topic, printable.Text(rule.Identity.String()), printable.Text(rule.Compare.String()), fields.Some(s.ignoredIn)),
-			"if they are messages of their own, correct the rule: add these parts to compare=, or to the id")
+			"if they are messages of their own, correct the rule: add a part to compare= or to the id, "+notice.OnlyIfKept)
+	}
+}
+
+// checkDeliveries reports the records that are no repeats only because of their delivery headers.
+func (c *checker) checkDeliveries(count int, s *Sample) {
+	if count > 0 {
+		c.Note(fmt.Sprintf("%d of the newest %d records of %s have a known id, but count as new deliveries", count, s.Records, s.Topic), match.IfMarksWereCopied)
 	}
 }
 

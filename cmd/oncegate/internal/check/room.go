@@ -32,11 +32,24 @@ type Estimate struct {
 
 // String returns the estimate for a person to read.
 func (e *Estimate) String() string {
-	text := fmt.Sprintf("%.1f messages a second make %d ids in a window; ", e.PerSecond, e.Keys)
+	text := fmt.Sprintf("%s make %d ids in a window; ", e.rate(), e.Keys)
 	if e.shared {
 		return text + "they take " + sizing.InStore(float64(e.Keys))
 	}
 	return text + "the memory holds " + sizing.Time(time.Duration(e.Seconds*float64(time.Second)))
+}
+
+// rate returns the rate for the shortest time that has several messages.
+func (e *Estimate) rate() string {
+	for _, unit := range []struct {
+		name    string
+		seconds float64
+	}{{"a second", 1}, {"a minute", 60}, {"an hour", 3600}, {"a day", 24 * 3600}} {
+		if n := e.PerSecond * unit.seconds; n >= 2 {
+			return fmt.Sprintf("%.0f messages %s", n, unit.name)
+		}
+	}
+	return "fewer than 2 messages a day"
 }
 
 // checkRoom estimates the real window of each rule, and warns if it is too short. A rule without
@@ -79,8 +92,8 @@ func (c *checker) checkRoom(ctx context.Context, all []topic, room Room) []*Esti
 		}
 		if part := sizing.Parts(wanted[rule.Enforce], room.Bytes)[n]; part < 1 && !e.shared {
 			e.Seconds *= part
-			c.Note(fmt.Sprintf("at %.0f messages a second, the rule for %s keeps its ids for %s instead of %s",
-				e.PerSecond, rule.Topics, sizing.Time(time.Duration(part*float64(window))), sizing.Time(window)), sizing.Advice(total[rule.Enforce], !rule.Enforce))
+			c.Note(fmt.Sprintf("at %s, the rule for %s keeps its ids for %s instead of %s",
+				e.rate(), rule.Topics, sizing.Time(time.Duration(part*float64(window))), sizing.Time(window)), sizing.Advice(total[rule.Enforce], !rule.Enforce))
 		}
 		estimates[n] = e
 	}

@@ -77,3 +77,11 @@ func TestEstimateOfTheWindow(t *testing.T) {
 		t.Errorf("without a leader: %s", said)
 	}
 }
+
+func TestALowRateIsNotZero(t *testing.T) {
+	for rate, want := range map[float64]string{15: "15 messages a second", 0.5: "30 messages a minute", 0.01: "36 messages an hour", 1e-4: "9 messages a day", 1e-6: "fewer than 2"} {
+		if got := (&Estimate{PerSecond: rate}).String(); !strings.HasPrefix(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -29,9 +29,8 @@ type tally struct {
 	lacks    map[string]int
 	names    fields.Common // of the records without an id
 
-	table  fields.Table // the records that a rule applies to
-	rows   []row
-	census fields.Census
+	table fields.Table // the records that a rule applies to
+	rows  []row
 }
 
 // row is a record that has an id, and is in no transaction.
@@ -58,7 +57,7 @@ func newTally(rule *Rule, plan *Plan, topic string) *tally {
 		seed:     maphash.MakeSeed(),
 		contents: make(map[uint64]uint64),
 		lacks:    make(map[string]int),
-		table:    fields.Table{Deliveries: rule.Deliveries},
+		table:    fields.Table{Deliveries: rule.Deliveries, Census: new(fields.Census)},
 	}
 }
 
@@ -101,7 +100,7 @@ func (t *tally) add(ctx context.Context, r *identity.Record, transactional bool)
 		// After an error, the value is compared as a whole.
 		parts, omitted, _ := t.reader.List(ctx, r, identity.ForIDs)
 		one.outline, _ = fields.OutlineOf(ctx, &t.reader, r)
-		t.census.Add(id, one.outline)
+		t.table.Census.Add(id, one.outline)
 		t.rows = append(t.rows, one)
 		t.table.Add(r, parts, omitted...)
 	}
@@ -215,6 +214,18 @@ func (t *tally) enforce() {
 	}
 }
 
+// newDeliveries counts the records that have another one's id, but other delivery headers.
+func (t *tally) newDeliveries() int {
+	ids, deliveries := make(map[uint64]bool), make(map[[2]uint64]bool)
+	for _, r := range t.rows {
+		if record := &t.table.Rows[r.number]; !record.Tombstone {
+			ids[r.id] = true
+			deliveries[[2]uint64{r.id, record.Scope}] = true
+		}
+	}
+	return len(deliveries) - len(ids)
+}
+
 // addCompared counts a repeat under a rule with compare=. It adds the parts that differ to found if the repeat is
 // a conflict, and otherwise to ignored.
 func (t *tally) addCompared(first, repeat row, found, ignored fields.Differences) {
@@ -232,7 +243,7 @@ func (t *tally) addCompared(first, repeat row, found, ignored fields.Differences
 	if t.table.Compare(a, b, ignored) == fields.InTimes {
 		t.Retimed++
 	}
-	if marks := t.census.Marks(first.outline, repeat.outline); len(marks) > 0 {
+	if marks := t.table.Census.Marks(first.outline, repeat.outline); len(marks) > 0 {
 		t.uncompared++
 		t.ignoredIn = append(t.ignoredIn, marks...)
 	}
