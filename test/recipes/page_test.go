@@ -28,6 +28,7 @@ const (
 	flink        recipe = "Flink"
 	spark        recipe = "Spark"
 	faust        recipe = "Faust"
+	celery       recipe = "Celery"
 	watermill    recipe = "Watermill"
 	mirrorMaker  recipe = "MirrorMaker 2"
 	rsyslog      recipe = "rsyslog"
@@ -105,7 +106,7 @@ func TestPageHasEveryRule(t *testing.T) {
 	t.Parallel()
 	all := []recipe{
 		outbox, changeEvents, withSchemas, flatForm, asEvents, withMySQL, rsyslog, filebeat, fluentd,
-		flink, spark, faust, spring, watermill, mirrorMaker, cloudEvents, avro, protobuf,
+		flink, spark, faust, celery, spring, watermill, mirrorMaker, cloudEvents, avro, protobuf,
 	}
 	for _, r := range all {
 		if line := r.settings(t)[0]; !strings.HasPrefix(line, "IDEMPOTENCY_KEYS=") {
