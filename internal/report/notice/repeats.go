@@ -8,7 +8,7 @@ var (
 		Level: WritesFail,
 		Ends:  RuleChanged | WritesSucceed,
 		Cause: OfRepeats,
-		Help:  "The rule may be wrong, so that different messages share an id. See [the alert](../runbook.md#oncegaterulesuspect)",
+		Help:  "The rule may be wrong, so that different messages share an id. `oncegate audit --suggest` looks for a better one. If they are repeats with a new time or schema, name the other fields with `compare=`. See [the alert](../runbook.md#oncegaterulesuspect)",
 	})
 	ConflictsSkipped = aboutRepeats.declare(Kind{
 		Text:  "many messages of a rule have a known id but other content, and are skipped",

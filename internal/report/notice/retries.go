@@ -135,7 +135,7 @@ var (
 	})
 	ReceiptsForgotten = aboutRetries.declare(Kind{
 		Text:   "Oncegate has forgotten some unacknowledged batches, so their retries may be stored twice",
-		Remedy: "look for an earlier warning in the log",
+		Remedy: "look for the cause in the log, such as a user without READ on the topic",
 		Level:  NotProtected,
 		Ends:   QuietHour,
 		Help:   "This is a summary. Look for an earlier warning in the log, which has the cause. The user lacks READ on the topic, a batch is above 32 MiB before compression, or `MEMORY_BUDGET_BYTES` is too small",

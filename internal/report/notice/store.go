@@ -38,7 +38,7 @@ var (
 	})
 	StoredUnchecked = aboutStore.declare(Kind{
 		Text:   "messages were stored without a check of their ids",
-		Remedy: "look for an earlier warning in the log",
+		Remedy: "look for the cause in the log, such as a user without READ on the topic",
 		Level:  NotProtected,
 		Ends:   QuietMinute,
 		Cause:  OfStore,
