@@ -129,9 +129,15 @@ var (
 	noWord  = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
 
-// anchors returns what links to a page may name, as GitHub makes it from headings.
+// keptAnchor keeps the address of a heading that is gone.
+var keptAnchor = regexp.MustCompile(`<a id="([\w-]+)"></a>`)
+
+// anchors returns what links to a page may name. GitHub makes most from headings.
 func (p *page) anchors() map[string]bool {
 	all := make(map[string]bool)
+	for _, a := range keptAnchor.FindAllStringSubmatch(p.text, -1) {
+		all[a[1]] = true
+	}
 	for _, h := range heading.FindAllStringSubmatch(p.text, -1) {
 		all[strings.ReplaceAll(noWord.ReplaceAllString(strings.ToLower(h[1]), ""), " ", "-")] = true
 	}

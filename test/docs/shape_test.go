@@ -44,7 +44,10 @@ func TestReleasedAddressesLeadSomewhere(t *testing.T) {
 		"runbook.md":                                 "OncegateUpstreamDown",
 		"schemas.md#avro":                            "Schema Registry",
 		"security.md":                                "LISTEN_SASL_FILE",
-		"troubleshooting.md#old-dead-letters":        "too old",
+		"troubleshooting.md#old-dead-letters":        "even if its original is gone",
+"troubleshooting.md#kafkas-log-has-gone-back": "FLUSHDB",
+"ids.md#get-a-skipped-message-back": "--dismiss",
+"ids.md#switch-a-rule-off": "Stop the idempotent producers",
 		"troubleshooting.md#after-a-disaster":        "--since",
 		"reference/rules.md#repeats-that-differ":     "compare=",
 		"start.md#redirect":                          "LISTEN_REDIRECTED",
@@ -95,14 +98,14 @@ func TestReadmeLeadsToEachPage(t *testing.T) {
 func TestThePathIsShort(t *testing.T) {
 	t.Parallel()
 	words := 0
-	for _, path := range []string{tutorial, "docs/how-it-works.md", putItIn, ids, "docs/guarantees.md"} {
+	for _, path := range []string{"README.md", tutorial, "docs/how-it-works.md", putItIn, ids, "docs/guarantees.md"} {
 		text, err := os.ReadFile(root + path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		words += len(strings.Fields(string(text)))
 	}
-	if words > 6000 {
+	if words > 5500 {
 		t.Errorf("the path has %d words; move what few readers need to a guide, or to the known limits", words)
 	}
 }

@@ -17,7 +17,7 @@ var (
 		Level:  NotProtected,
 		Ends:   Restart,
 		Cause:  OfLostState,
-		Help:   "These warnings come if you have neither `STATE_DIR` nor `IDEMPOTENCY_STORE`. Set one of them, or a kill of Oncegate [can cause duplicates](limits.md#with-ids). If you ever remove the rule, first read [how to switch it off](../ids.md#switch-a-rule-off)",
+		Help:   "These warnings come if you have neither `STATE_DIR` nor `IDEMPOTENCY_STORE`. Set one of them, or a kill of Oncegate [can cause duplicates](limits.md#with-ids). If you ever remove the rule, first read [how to switch it off](../operating.md#switch-a-rule-off)",
 	})
 	SequencesLag = aboutIDs.declare(Kind{
 		Text:   "a repeat of an idempotent producer was skipped, so this producer now depends on Oncegate; if Oncegate is killed, a retry of its messages without an id can be stored twice",

@@ -70,7 +70,7 @@ func withKeys(t *testing.T, brokers []string, keys keyed.Config) (_ *proxy.Proxy
 		p.Shutdown(within)
 		running.Wait()
 	})
-	admin := telemetry.NewServer(p, cluster, "v1.2.3")
+	admin := telemetry.NewServer(p, cluster, "dev")
 	server := httptest.NewServer(admin)
 	t.Cleanup(server.Close)
 	t.Cleanup(admin.ShowStatus(true))
