@@ -17,7 +17,6 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/audit/inbox"
-	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
@@ -107,7 +106,7 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		if j.OnlyConflicts {
 			w.note(j, before, l, m)
 		}
-		if !j.hasPartition(l) && m.decided != ledger.Dismissed {
+		if !j.hasPartition(l) && !c.isSettled(m) {
 			current.Misplaced++
 			return nil
 		}
