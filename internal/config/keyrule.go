@@ -299,11 +299,11 @@ var internalTopics = []string{"__consumer_offsets", "__transaction_state", "__sh
 func (r *KeyRule) setDeadLetter(topic string) error {
 	switch {
 	case !topicName.MatchString(topic), topic == ".", topic == "..":
-		return fmt.Errorf("dead-letter=%s can't be used: name one topic, with up to 249 letters, digits, dots, hyphens and underscores, as in dead-letter=left-out", topic)
+		return fmt.Errorf("dead-letter=%s can't be used: name one topic, with up to 249 letters, digits, dots, hyphens and underscores, as in dead-letter=payments-skipped", topic)
 	case slices.Contains(internalTopics, topic):
 		return fmt.Errorf("dead-letter=%s can't be used: that topic belongs to Kafka; name one of your own", topic)
 	case slices.Contains(strings.Split(string(r.Topics), ","), topic):
-		return fmt.Errorf("dead-letter=%s can't be used: it is one of the rule's own topics; name another, such as %[1]s.left-out", topic)
+		return fmt.Errorf("dead-letter=%s can't be used: it is one of the rule's own topics; name another, such as %[1]s-skipped", topic)
 	case r.Topics.Has(topic):
 		return fmt.Errorf("dead-letter=%s can't be used: it is one of the rule's own topics; name another, or exclude it with %s,!%[1]s", topic, r.Topics)
 	}

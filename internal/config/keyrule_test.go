@@ -120,7 +120,7 @@ func TestAWrongRuleIsToldWhatToWrite(t *testing.T) {
 		`a key enforce dead-letter=..`:                 "name one topic",
 		`a key enforce dead-letter=1 b`:                `"b" is not an option`,
 		`a key enforce dead-letter=__consumer_offsets`: "belongs to Kafka",
-		`a,b key enforce dead-letter=b`:                "such as b.left-out",
+		`a,b key enforce dead-letter=b`:                "such as b-skipped",
 		`a* key enforce dead-letter=a.dlq`:             "exclude it with a*,!a.dlq",
 		`a key enforce dead_letter=b`:                  "did you mean dead-letter=b?",
 		`a key enforce dlq=b`:                          "did you mean dead-letter=b?",

@@ -73,7 +73,7 @@ func (r *Report) writeStory(b *strings.Builder, s *Story) {
 		fmt.Fprintf(b, "Other messages may be missing, too. docs/skipped.md#a-log-that-went-back has the way back. It begins with:\n  %s\n", printable.Text(s.wayBack))
 	case len(s.Waiting) > 0:
 	case slices.ContainsFunc(s.Letters, func(l *Letter) bool { return len(l.Marks) > 0 }):
-		b.WriteString("If it was sent again on purpose, and consumers must get it once more, make that part of the id or of compare=; docs/reference/rules.md#repeats-that-differ has the steps.\n")
+		b.WriteString("If it was sent again on purpose, and consumers must get it once more, make that part of the id or of compare=, but only if a true repeat keeps it; docs/reference/rules.md#repeats-that-differ has the steps.\n")
 	case !s.Found:
 		b.WriteString(idtext.Doubts(s.ID, s.Similar))
 	case s.original != restore.NotDeleted && s.undecided > 0:

@@ -40,8 +40,8 @@ func (c *Conflict) Advice(restore string) string {
 	if c.Obstacle != "" {
 		fmt.Fprintf(&b, "  It %s. If consumers need it, send it again with a new id. Then dismiss it:\n", c.Obstacle)
 	} else {
-		fmt.Fprintf(&b, "  If it never arrived, also not with another id, put it back:\n    %s\n", command)
-		b.WriteString("  If it did, or is not wanted, dismiss it:\n")
+		fmt.Fprintf(&b, "  If Kafka has never had it, under any id, put it back:\n    %s\n", command)
+		b.WriteString("  If it was sent again, or you do not want it, dismiss it:\n")
 	}
 	fmt.Fprintf(&b, "    %s --dismiss\n", command)
 	return b.String()

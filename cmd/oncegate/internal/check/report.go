@@ -217,8 +217,12 @@ func (r *Report) String() string {
 	}
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	r.Cluster.print(w)
-	fmt.Fprint(w, "\nWhat producers get through Oncegate\n")
-	for _, p := range r.Producers {
+	// The usual promises are the same for each cluster, and are in the manual.
+	unserved := slices.DeleteFunc(slices.Clone(r.Producers), func(p Producer) bool { return p.Promise != "none" })
+	if len(unserved) > 0 {
+		fmt.Fprint(w, "\nWhat producers get through Oncegate\n")
+	}
+	for _, p := range unserved {
 		fmt.Fprintf(w, "  %s\t%s\n", kinds[p.Kind], p.Text)
 	}
 	if r.Registry != Unknown {

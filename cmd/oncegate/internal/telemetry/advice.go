@@ -58,7 +58,7 @@ func (s *status) advise(one *sign) {
 		one.what = "with enforce, the rule " + r.Name + " would have skipped " + share(r.Repeated)
 		one.remedy = "unless they are repeats, don't enforce this rule; " + findIDAdvice(one.Topic)
 		if onlyRetimed {
-			one.remedy = "if they are repeats with a new time, " + compareAdvice(found) + ", and change observe to enforce; if each time is an event of its own, first add that field to the identity"
+			one.remedy = "if they are repeats with a new time, " + compareAdvice(found) + ", and change observe to enforce; if each time is an event of its own, first add that field to the identity, " + notice.OnlyIfKept
 		}
 		return
 	}
@@ -66,7 +66,7 @@ func (s *status) advise(one *sign) {
 	switch {
 	case onlyRetimed:
 		one.level = notice.Info
-		one.remedy = "if they are repeats with a new time, " + compareAdvice(found) + ", so that only real conflicts count; if each time is an event of its own, add that field to the identity"
+		one.remedy = "if they are repeats with a new time, " + compareAdvice(found) + ", so that only real conflicts count; if each time is an event of its own, add that field to the identity, " + notice.OnlyIfKept
 	case s.acceptsConflicts(r.Name):
 		one.level = notice.Info
 		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + findIDAdvice(one.Topic)

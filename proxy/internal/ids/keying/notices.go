@@ -18,10 +18,8 @@ type reporter struct {
 	client *step.Client
 }
 
-// conflictAdvice says what to do about the conflicts of a rule. It names only options that the rule lacks. Oncegate keeps
-// only a digest of the first copy, so it can't tell a new time from another message.
-//
-// It is called for each batch with conflicts, so each result is a constant.
+// conflictAdvice returns the next step for the conflicts of a rule. Oncegate keeps only a digest of the original, so it
+// can't tell a new time from another message.
 func conflictAdvice(rule *keyed.Rule) string {
 	ifRepeats := "if they are repeats with a new time or schema, name the other fields with compare="
 	if rule.Compare != "" {
