@@ -66,7 +66,7 @@ spec:
         oncegate.io/env.IDEMPOTENCY_REBUILD: "on"
         oncegate.io/env.IDEMPOTENCY_KEYS: >-
           drill json:payment_id enforce window=24h
-          compare=json:amount+json:account dead-letter=drill-left-out
+          compare=json:amount+json:account dead-letter=drill-skipped
     spec:
       containers:
         - name: app

@@ -122,7 +122,7 @@ func runOncegate(t *testing.T, environ []string, args ...string) string {
 func TestPaymentsSettingsAreAccepted(t *testing.T) {
 	t.Parallel()
 	environ := append(readManifest(t).settings(), "UPSTREAM_BROKERS=kafka-1.kafka:9093")
-	if out := runOncegate(t, environ, "config"); !strings.Contains(out, "dead-letter=drill-left-out") {
+	if out := runOncegate(t, environ, "config"); !strings.Contains(out, "dead-letter=drill-skipped") {
 		t.Errorf("the rule is missing:\n%s", out)
 	}
 }
@@ -132,7 +132,7 @@ func TestPaymentsSettingsAreAccepted(t *testing.T) {
 func TestPaymentsAreStoredOnce(t *testing.T) {
 	t.Parallel()
 	kafka.RequireTools(t, kafka.Tool("kcat"))
-	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "drill", "drill-left-out"))
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "drill", "drill-skipped"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -97,7 +97,7 @@ func (r *reader) count(t *testing.T, e example, round, repeats int64) {
 	t.Helper()
 	_, audit, _ := strings.Cut(e.count, "\n")
 	// The pods may take long on a busy machine, but they must go on.
-	handled := func() int64 { return r.stored(t, "drill") + r.stored(t, "drill-left-out") }
+	handled := func() int64 { return r.stored(t, "drill") + r.stored(t, "drill-skipped") }
 	for r.finished(e) < 3 {
 		goal := handled() + 100
 		until(t, "the pods go on", func() bool { return handled() >= goal || r.finished(e) == 3 })
@@ -108,7 +108,7 @@ func (r *reader) count(t *testing.T, e example, round, repeats int64) {
 	}
 
 	// The dead letters are the control: Kafka alone would have stored them in the topic.
-	stored, skipped := r.stored(t, "drill"), r.stored(t, "drill-left-out")
+	stored, skipped := r.stored(t, "drill"), r.stored(t, "drill-skipped")
 	t.Logf("after round %d: %d payments stored, %d repeats skipped", round, stored, skipped)
 	if stored != round*1000 || skipped <= repeats {
 		t.Errorf("want %d stored, and more than %d skipped", round*1000, repeats)
