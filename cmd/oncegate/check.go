@@ -90,7 +90,7 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		fmt.Fprintf(stderr, "oncegate check: %v\n'oncegate check -h' says how to use it\n", err)
 		return 2
 	}
-	report := checkKafka(ctx, cluster.Environ())
+	report := checkKafka(ctx, cluster.Environ(), *strict)
 	if *asJSON {
 		out := json.NewEncoder(stdout)
 		out.SetIndent("", "  ")
@@ -111,7 +111,7 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 
 // checkKafka checks the settings, and then everything that they name: files, the Kafka cluster, the
 // shared store, ports and STATE_DIR.
-func checkKafka(ctx context.Context, environ []string) *check.Report {
+func checkKafka(ctx context.Context, environ []string, isStrict bool) *check.Report {
 	report := check.New()
 	cfg, warnings, err := loadSettings(environ)
 	for _, w := range warnings {
@@ -139,6 +139,7 @@ func checkKafka(ctx context.Context, environ []string) *check.Report {
 	checkStamps(bool(cfg.Stamp), peer.Probe(), report)
 	if up := setup.Upstream(&cfg, zap.NewNop()); up.Check() == nil {
 		plan := planOf(&cfg, report)
+		plan.ReadsAll = isStrict
 		if plan.Registry != nil {
 			defer plan.Registry.Close()
 		}

@@ -36,6 +36,7 @@ type Plan struct {
 	Registry *identity.Registry // nil if the settings name none
 	OwnUsers bool               // clients log in to Oncegate
 	Rebuild  bool               // lost ids are read back from their topics
+	ReadsAll bool               // the dead letters are read however long that takes
 }
 
 // Rule says what makes the records of some topics unique.

@@ -76,7 +76,7 @@ func (c *checker) openExtent(ctx context.Context, name string, e extent, window 
 // checkMissing takes the result of checkOpen.
 func (c *checker) checkMissing(ctx context.Context, isCounted map[*Rule]bool) {
 	histories := make(map[int]*history)
-	early, cancel := context.WithTimeout(ctx, maxCheckTime) // old letters must not use up the time of recent ones
+	early, cancel := c.timeForLetters(ctx) // old letters must not use up the time of recent ones
 	defer cancel()
 	for n := range c.plan.Rules {
 		rule := &c.plan.Rules[n]
@@ -84,7 +84,7 @@ func (c *checker) checkMissing(ctx context.Context, isCounted map[*Rule]bool) {
 			histories[n] = c.checkOtherIDs(early, n)
 		}
 	}
-	ctx, cancel = context.WithTimeout(ctx, maxCheckTime)
+	ctx, cancel = c.timeForLetters(ctx)
 	defer cancel()
 	for _, n := range slices.Sorted(maps.Keys(histories)) {
 		rule := &c.plan.Rules[n]
@@ -101,13 +101,27 @@ func (c *checker) checkMissing(ctx context.Context, isCounted map[*Rule]bool) {
 	}
 }
 
+// timeForLetters limits a reading of dead letters. A strict check is an alarm, which a limit would keep up for as long as the
+// topic is large. Each of its requests still has one.
+func (c *checker) timeForLetters(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c.plan.ReadsAll {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, maxCheckTime)
+}
+
+// adviceOnUnread says what to do if a rule's dead letters could not be read.
+func adviceOnUnread(rule *Rule) string {
+	return "run the check with --strict, which has no time limit; its user needs READ on " + rule.DeadLetter
+}
+
 func (c *checker) noteUnread(rule *Rule, err error) {
 	if slices.Contains(c.unread, rule.DeadLetter) {
 		return
 	}
 	c.unread = append(c.unread, rule.DeadLetter)
 	c.warnOfUnseen(fmt.Sprintf("the dead letters in %s could not be read, so a message may be missing: %s", rule.DeadLetter, whyUnread(err)),
-		"run the check again; its user needs READ on "+rule.DeadLetter)
+		adviceOnUnread(rule))
 }
 
 // recentLetters returns what rule n has skipped, by topic. After an error, it returns what it has seen.

@@ -38,7 +38,7 @@ func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visi
 		if err != nil {
 			c.OpenConflicts = nil
 			c.warnOfUnseen(fmt.Sprintf("the open conflicts in %s could not be counted: %s", rule.DeadLetter, whyUnread(err)),
-				"run the check again; its user needs READ on "+rule.DeadLetter)
+				adviceOnUnread(rule))
 			continue
 		}
 		isCounted[rule] = true
@@ -63,7 +63,7 @@ func (c *checker) countOpen(ctx context.Context, cluster visitedCluster, n int) 
 	case rule.needsRegistry() && c.plan.Registry == nil:
 		return inbox.Count{}, errors.New("the Schema Registry can't be used")
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxCheckTime)
+	ctx, cancel := c.timeForLetters(ctx)
 	defer cancel()
 	counter := inbox.NewCounter(cluster, rule.DeadLetter, &inbox.Rule{
 		Has:        func(topic string) bool { return c.plan.ruleIndex(topic) == n },
