@@ -11,6 +11,7 @@ import (
 var (
 	advisedRestore = regexp.MustCompile("oncegate restore --[^`\n]*?('[ .,;\"]|`|\n)")
 	restoreMode    = regexp.MustCompile(`--(conflicts|by|all|letter)\b`) // without one, it does not run
+	settingsBefore = regexp.MustCompile(`(?:[A-Z_]+=(?:'[^'\n]*'|\S+) )+oncegate `)
 	conditionWord  = regexp.MustCompile(`(?i)\b(if|unless)\b`)
 	hasAdvice      = regexp.MustCompile(`^(README|(cmd|internal|proxy|upstream|charts|docs|examples)/.*)\.(go|js|html|yaml|txt|md)$`)
 )
@@ -18,7 +19,8 @@ var (
 // unsafeAdvice returns the commands in a text that write without an id, or without a condition before them. The manual may
 // leave out the id after the dry run of the same command.
 func unsafeAdvice(text string, isManual bool) (unsafe []string) {
-	reach := 200 // bytes between a condition and its command
+	text = settingsBefore.ReplaceAllString(text, "oncegate ") // they are part of their command
+	reach := 200                                              // bytes between a condition and its command
 	if isManual {
 		reach = 500
 	}

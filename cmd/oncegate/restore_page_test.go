@@ -46,6 +46,7 @@ func TestTheCommandOnThePageWorksWithTLS(t *testing.T) {
 		t.Setenv(name, "")
 	}
 	checkWith(t, strings.Split(strings.TrimSpace(string(variables)), "\n")...)
-	expectCommand(t, command, 0, "would be put back into payments: 1\n")
+	// The shell has not kept the settings, so the next command needs them in front, too.
+	expectCommand(t, command, 0, prefix+" oncegate restore", "--letter ", "would be put back into payments: 1\n")
 	expectCommand(t, strings.Replace(command, "--dry-run", "--id a", 1), 0, "put back into payments: 1\n", "!would")
 }

@@ -42,6 +42,7 @@ func TestRestore(t *testing.T) {
 		{rows + "--by jsn:event", 2, "jsn", 3},
 		{rows + "--by json:evnt", 2, "none of the dead letters has such an id", 3},
 		{rows + "--by json:event --dry-run", 1, "would be put back into rows: 1\n", 3},
+		{rows + "--by json:event --dry-run", 1, "These are not in rows:\n  json:event 3, dead letter 0/0 of ", 3},
 		{rows + "--by json:event", 1, "put back into rows: 1\nskipped, since their id is stored: 1\nskipped, since the topic is compacted and their record key may have a later message: 1\nother messages in left-out: 2\n", 4},
 		{rows + "--by json:event", 1, "put back into rows: 0\n", 4},
 		{rows + "--all", 0, "put back into rows: 3\n", 7},

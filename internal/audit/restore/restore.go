@@ -52,6 +52,8 @@ type Job struct {
 	OnRepeats func(count int)
 	// Show is called at the end for each conflict that waits for a decision. It needs OnlyConflicts, and may be nil.
 	Show func(*Conflict) error
+	// OnChosen is called for each letter that is to be put back. It may be nil.
+	OnChosen func(*Letter) error
 	// OnTooOld is called for each letter that may be missing, but is too old to tell. It may be nil.
 	OnTooOld func(*Letter) error
 	// OnStored is called for each message that is read from the topic, also if it is not committed. It may be nil.
@@ -123,6 +125,11 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		}
 		if j.OnlyConflicts || l.Differs {
 			j.putBack[l.At] = true
+		}
+		if j.OnChosen != nil {
+			if err := j.OnChosen(l); err != nil {
+				return err
+			}
 		}
 		current.Restored++
 		if l.IsLost {

@@ -66,7 +66,8 @@ type restoreFlags struct {
 	letters                      []restore.Span
 	dismiss, reopen, closeStored bool
 
-	repeats int // of which warnOfRepeats has warned
+	repeats int      // of which warnOfRepeats has warned
+	chosen  []string // the first letters that a dry run of --by would put back
 }
 
 // Restore puts messages from a dead-letter topic back.
@@ -91,6 +92,7 @@ func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 }
 
 func (f *restoreFlags) run(ctx context.Context, stdout, stderr io.Writer) (isUnsure bool, err error) {
+	f.settings = f.settingsInFront()
 	s := new(restoreSession)
 	defer s.close()
 	if err := s.open(ctx, f, stdout, stderr); err != nil {
@@ -116,6 +118,7 @@ func (f *restoreFlags) run(ctx context.Context, stdout, stderr io.Writer) (isUns
 		f.printOpen(stdout, 0, s.job.Open())
 		f.adviseOnConflicts(stdout, result)
 	case f.dryRun:
+		f.printChosen(stdout, result)
 		f.adviseAfterDryRun(stdout, result)
 	case f.rule.compares():
 		s.job.SendDecisions = s.lateSender(ctx, f.deadLetter)
@@ -185,7 +188,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *restoreSession, stdout, s
 	case f.conflicts:
 		job.Show = func(c *restore.Conflict) error { return f.printConflict(ctx, &s.printer, c) }
 	case f.by != nil:
-		job.OnTooOld, err = f.listTooOld(ctx, s.registry, stdout)
+		err = f.listLetters(ctx, s, stdout)
 	}
 	if err != nil {
 		return none, err

@@ -3,6 +3,7 @@ package auditing
 import (
 	"fmt"
 	"io"
+	"os"
 
 	"github.com/oncegate/oncegate/internal/audit/fields"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
@@ -13,13 +14,23 @@ import (
 // This file says what to run next. People paste such advice. So a command that names no message is a dry run, and one that writes
 // comes after its condition.
 
-// restoreCommand returns the start of a command for the same topics. It needs the same environment.
+// restoreCommand returns the start of a command for the same topics.
 func (t *target) restoreCommand() string {
-	command := "oncegate restore" + flagText("brokers", t.cluster.Brokers) + flagText("command-config", t.cluster.Properties)
+	command := t.settings + "oncegate restore" + flagText("brokers", t.cluster.Brokers) + flagText("command-config", t.cluster.Properties)
 	if t.rule == nil || t.deadLetter != t.rule.deadLetter {
 		command += flagText("dead-letter", t.deadLetter)
 	}
 	return command + flagText("topic", t.topic)
+}
+
+// settingsInFront returns the rule for the next commands, if this one looks like the status page's. That has its settings in
+// front, so the shell does not keep them.
+func (f *restoreFlags) settingsInFront() string {
+	rules := os.Getenv("IDEMPOTENCY_KEYS")
+	if rules == "" || f.cluster.Brokers == "" {
+		return ""
+	}
+	return "IDEMPOTENCY_KEYS=" + printable.ShellWord(rules) + " "
 }
 
 // sinceFlag keeps a command from putting back an earlier letter, which was not shown.
@@ -73,7 +84,7 @@ func (f *restoreFlags) adviseOnConflicts(stdout io.Writer, r restore.Result) {
 		fmt.Fprintf(stdout, "If the id is wrong, more than the conflicts may be missing. Then correct the rule, also in this shell, and count by the right id. A retry must keep that id:\n  %s --by IDENTITY --dry-run\n", f.restoreCommand())
 	}
 	if r.Shown > 0 {
-		fmt.Fprintln(stdout, "Decide each conflict with one of its own commands, under the same settings. Don't just remove --dry-run: that also stores what was sent again.")
+		fmt.Fprintln(stdout, "Decide each conflict with one of its own commands. Don't just remove --dry-run: that also stores what was sent again.")
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/export"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/audit/restore"
-	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/printable"
 )
 
@@ -21,24 +20,46 @@ func (f *restoreFlags) warnOfRepeats(stderr io.Writer, count int) {
 		"If they are repeats, they are then stored twice. To see only the messages that differ, %s.\n", f.by, count, f.conflictsAdvice())
 }
 
-// listTooOld returns a function that prints a letter with the id by which --id can name it.
-func (f *restoreFlags) listTooOld(ctx context.Context, registry *identity.Registry, stdout io.Writer) (func(*restore.Letter) error, error) {
-	ids, err := idtext.NewReader(f.identity().Parts(), f.topic, registry)
-	if err != nil {
-		return nil, err
-	}
-	return func(l *restore.Letter) error {
+// maxChosen limits the list of what a dry run of --by would put back.
+const maxChosen = 50
+
+// listLetters makes a dry run of --by name letters, with the id by which --id can choose them.
+func (f *restoreFlags) listLetters(ctx context.Context, s *restoreSession, stdout io.Writer) error {
+	ids, err := idtext.NewReader(f.identity().Parts(), f.topic, s.registry)
+	describe := func(l *restore.Letter) (string, error) {
 		id, err := ids.Readable(ctx, &l.Record)
-		if err != nil {
-			return err
-		}
 		kind := "repeat"
 		if l.Differs {
 			kind = "conflict"
 		}
-		_, err = fmt.Fprintf(stdout, "too old: %s %s, dead letter %v of %s, taken for a %s\n", f.identity(), idtext.Shown(id), l.At, idtext.Shown(idtext.Time(l.Time)), kind)
+		return fmt.Sprintf("%s %s, dead letter %v of %s, taken for a %s", f.identity(), idtext.Shown(id), l.At, idtext.Shown(idtext.Time(l.Time)), kind), err
+	}
+	s.job.OnTooOld = func(l *restore.Letter) error {
+		text, err := describe(l)
+		if err == nil {
+			_, err = fmt.Fprintln(stdout, "too old:", text)
+		}
 		return err
-	}, nil
+	}
+	s.job.OnChosen = func(l *restore.Letter) error {
+		if len(f.chosen) == maxChosen {
+			return nil
+		}
+		text, err := describe(l)
+		f.chosen = append(f.chosen, text)
+		return err
+	}
+	return err
+}
+
+func (f *restoreFlags) printChosen(stdout io.Writer, r restore.Result) {
+	if len(f.chosen) == 0 {
+		return
+	}
+	fmt.Fprintf(stdout, "These are not in %s:\n  %s\n", f.topic, strings.Join(f.chosen, "\n  "))
+	if more := r.Restored - len(f.chosen); more > 0 {
+		fmt.Fprintf(stdout, "  and %d more\n", more)
+	}
 }
 
 // printDoubts prints why messages may be missing.
@@ -103,7 +124,8 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 	line("skipped, since the topic is compacted and their record key may have a later message", r.Outdated)
 	line("skipped, since they were dismissed, or stored before", r.Settled)
 	line("skipped, although Kafka has lost their original", r.Lost)
-	line("skipped as too old to compare, since their original may be gone", r.Orphaned+r.TooOld)
+	line("not compared, since they were skipped under another identity", r.OtherID)
+	line("skipped as too old to compare, since their original may be gone", r.Orphaned-r.OtherID+r.TooOld)
 	line("of these taken for true repeats when they were skipped", r.Harmless)
 	line("skipped as too old to tell whether they were put back", r.Untraceable)
 	line("skipped, since "+f.topic+" does not have their partition", r.Misplaced)

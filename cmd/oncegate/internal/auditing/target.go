@@ -29,6 +29,7 @@ type target struct {
 	rule              *topicRule         // nil if the settings have none for the topic
 	ids               []string
 	since             time.Time
+	settings          string // what the printed commands have in front; see settingsInFront
 }
 
 const idHelp = "join the values of several parts by +; repeat the flag for more ids"
@@ -88,6 +89,9 @@ func (t *target) connection(command string, stderr io.Writer) (upstream.Config, 
 	up := setup.Upstream(&cfg, zap.NewNop())
 	if err != nil {
 		return up, err
+	}
+	if t.settings != "" {
+		t.settings += setup.CommandPrefix(&cfg)
 	}
 	return up, up.Check()
 }

@@ -83,7 +83,7 @@ func (s *status) advise(one *sign) {
 
 const (
 	// The page has the whole command under the rule, where it can be copied.
-	decideAdvice  = "run the dry run under the rule, which says how to put each back or dismiss it. " + wrongIDAdvice
+	decideAdvice  = "run the command under Rules below, which says how to put each back or dismiss it. " + wrongIDAdvice
 	lostAdvice    = "they are lost: add dead-letter=TOPIC to keep further ones (" + notice.SkippedGuide + ")"
 	wrongIDAdvice = "If the rule has the wrong id, more is missing: correct it, and restore with --by (" + notice.SkippedGuide + ")"
 )

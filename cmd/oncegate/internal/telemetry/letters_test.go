@@ -24,7 +24,7 @@ func TestTheCommandForConflictsComesOnlyWithOne(t *testing.T) {
 	r.produce(r.dial("shop"), batch(-1, 0, `{"id":"secret-7","order":99}`))
 	want := []string{"IDEMPOTENCY_KEYS='orders json:id enforce compare=json:order window=1h dead-letter=left-out' " +
 		"oncegate restore --brokers " + r.broker.ListenAddrs()[0] + " --dead-letter left-out --topic orders --conflicts --dry-run"}
-	if l := r.await(notice.MayBeLost, "the dry run under the rule", "--by").Rules[0].DeadLetters; !slices.Equal(l.Restore, want) {
+	if l := r.await(notice.MayBeLost, "the command under Rules", "--by").Rules[0].DeadLetters; !slices.Equal(l.Restore, want) {
 		t.Errorf("after a conflict, the page has %+v", l)
 	}
 

@@ -113,9 +113,9 @@ func (w *OpenConflicts) signs(now time.Time) (all []sign) {
 	status := w.Status()
 	for _, topic := range status.Topics {
 		one := newSign(notice.OpenConflicts, Subject{Topic: topic})
-		one.what = fmt.Sprintf("the rule %s has skipped %s conflicts that wait for a decision", w.Rule, status.Number())
+		one.what = fmt.Sprintf("the rule %s has %s skipped conflicts that wait for a decision", w.Rule, status.Number())
 		if status.Open == 1 {
-			one.what = fmt.Sprintf("the rule %s has skipped 1 conflict that waits for a decision", w.Rule)
+			one.what = fmt.Sprintf("the rule %s has 1 skipped conflict that waits for a decision", w.Rule)
 		}
 		all = append(all, one)
 	}

@@ -55,10 +55,10 @@ func TestThePageFollowsTheCountOfOpenConflicts(t *testing.T) {
 		open       int
 		says, logs string
 	}{
-		{1, "skipped 1 conflict that waits", "--topic orders --conflicts --dry-run"},
+		{1, "1 skipped conflict that waits", "--topic orders --conflicts --dry-run"},
 		{1, "--by", "[]"},
-		{2, "skipped 2 conflicts", "wait for a decision"},
-		{ledger.MaxCount + 1, "more than 10,000 conflicts", "wait for a decision"},
+		{2, "2 skipped conflicts", "wait for a decision"},
+		{ledger.MaxCount + 1, "more than 10,000 skipped", "wait for a decision"},
 	} {
 		log := r.counted(step.open, 0)
 		letters := r.await(notice.MayBeLost, step.says).Rules[0].DeadLetters
@@ -89,7 +89,7 @@ func TestAnOwnConflictYieldsOnlyToACountThatHasReadIt(t *testing.T) {
 		r.counted(0, offset)
 		r.await(notice.MayBeLost, "among its")
 		r.counted(1, offset+1)
-		r.await(notice.MayBeLost, "1 conflict that waits for a decision", "shop")
+		r.await(notice.MayBeLost, "1 skipped conflict that waits for a decision", "shop")
 		r.counted(0, offset+1)
 		if past := r.await(notice.Protected).PastNotices; len(past) > 0 {
 			t.Errorf("a decided conflict stays among the past notices: %+v", past)

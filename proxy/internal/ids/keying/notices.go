@@ -20,25 +20,33 @@ type reporter struct {
 
 // conflictAdvice returns the next step for the conflicts of a rule. Oncegate keeps only a digest of the original, so it
 // can't tell a new time from another message.
+//
+// It is called for each batch with conflicts, so each result is a constant.
 func conflictAdvice(rule *keyed.Rule) string {
-	ifRepeats := "if they are repeats with a new time or schema, name the other fields with compare="
-	if rule.Compare != "" {
-		ifRepeats = "if they are repeats, remove the parts that change from compare="
-	}
-	var step string
+	const (
+		addCompare    = "if they are repeats that only have a new time or schema, name the other fields with compare="
+		narrowCompare = "if they are repeats, remove the parts that change from compare="
+		link          = " (" + notice.SkippedGuide + ")"
+		observed      = "'oncegate check kafka' names the fields in which they differ: "
+		rejected      = ", or remove conflict=reject; otherwise give each its own id" + link
+		keepThem      = "; otherwise add conflict=reject or dead-letter= to the rule, so that none is lost" + link
+		restore       = "run 'oncegate restore --topic TOPIC --conflicts --dry-run', which says how to put each back or dismiss it" + link
+	)
+	var without, with string // for a rule without compare=, and one with it
 	switch {
 	case rule.Observe:
-		step = "'oncegate check kafka' names the fields in which they differ: " + ifRepeats
+		without, with = observed+addCompare+link, observed+narrowCompare+link
 	case rule.RejectConflicts:
-		step = ifRepeats + "; otherwise give each its own id"
+		without, with = addCompare+rejected, narrowCompare+rejected
 	case keyed.DeadLetterOf(rule) == "":
-		step = ifRepeats + "; otherwise they are lost: add dead-letter= to keep further ones"
-	case rule.Compare == "":
-		step = "add compare= to the rule, and then run 'oncegate check kafka', which says how to put them back"
+		without, with = addCompare+keepThem, narrowCompare+keepThem
 	default:
-		step = "run 'oncegate check kafka', which says how to put each back or dismiss it"
+		without, with = "name what must be equal with compare=, and then "+restore, restore
 	}
-	return step + " (" + notice.SkippedGuide + ")"
+	if rule.Compare == "" {
+		return without
+	}
+	return with
 }
 
 const correctRuleAdvice = "; or correct the rule with 'oncegate check kafka' or 'oncegate audit --suggest'"

@@ -14,7 +14,7 @@ func TestConflictAdviceFitsTheRule(t *testing.T) {
 		has, lacks string
 	}{
 		{keyed.Rule{}, "dead-letter=", restore},
-		{keyed.Rule{DeadLetter: "left-out"}, "Once the rule has compare=, 'oncegate " + restore, "dead-letter="},
+		{keyed.Rule{DeadLetter: "left-out"}, "with compare=, and then run 'oncegate " + restore, "dead-letter="},
 		{keyed.Rule{DeadLetter: "left-out", Compare: "json:amount"}, restore, "with compare="},
 		{keyed.Rule{DeadLetter: "left-out", RejectConflicts: true}, "remove conflict=reject", restore},
 		{keyed.Rule{DeadLetter: "left-out", Observe: true}, "check kafka", restore},
