@@ -27,11 +27,14 @@ const (
 // timedOutClients has the clients that have given up while they were waiting for the store.
 type timedOutClients struct {
 	mu     sync.Mutex
-	lastAt recent.Map[string, time.Time] // by step.Client.Digest
+	lastAt recent.Map[topicClient, time.Time]
 }
 
+// topicClient includes the topic, since many programs have their library's default client id.
+type topicClient struct{ digest, topic string }
+
 // has is called for each batch that has waited long.
-func (all *timedOutClients) has(client string, isDisconnected bool) bool {
+func (all *timedOutClients) has(client topicClient, isDisconnected bool) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if lastAt, _ := all.lastAt.Get(client); !isDisconnected && time.Since(lastAt) > timedOutFor {
@@ -69,5 +72,5 @@ func (j *job) isOverdue() bool {
 		return false
 	}
 	j.client.Conn.CheckForDisconnect(now, true) // unread requests hide the end of a connection
-	return j.cfg.timedOut.has(j.client.Digest(), j.client.Disconnected.Load())
+	return j.cfg.timedOut.has(topicClient{j.client.Digest(), j.kb.Topic}, j.client.Disconnected.Load())
 }
