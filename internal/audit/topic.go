@@ -127,7 +127,7 @@ func (t *Topic) fetchMetadata(ctx context.Context) error {
 	got := resp.Topics[0]
 	switch err := kafkaerr.FromCode(got.ErrorCode); {
 	case kafkaerr.Is(err, sarama.ErrUnknownTopicOrPartition):
-		return fmt.Errorf("topic %q doesn't exist in this cluster (or its Describe permission is missing)", t.Name)
+		return fmt.Errorf("topic %q %w", t.Name, ErrNoTopic)
 	case err != nil:
 		return fmt.Errorf("topic %q: %w", t.Name, explain(err))
 	case t.leaders != nil && t.id != got.TopicID:
@@ -277,4 +277,17 @@ func explain(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w (%s)", err, what)
+}
+
+// ErrNoTopic is an error of OpenTopic.
+var ErrNoTopic = errors.New("doesn't exist in this cluster (or its Describe permission is missing)")
+
+// FromStart returns the same topic with the same ends, but from the start of each log.
+func (t *Topic) FromStart() *Topic {
+	whole := *t
+	whole.Ranges = slices.Clone(t.Ranges)
+	for i, r := range whole.Ranges {
+		whole.Ranges[i].Start = r.LogStart
+	}
+	return &whole
 }

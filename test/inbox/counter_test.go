@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -186,6 +187,7 @@ func TestRepeatsAreReadOnce(t *testing.T) {
 	next := fetches.Swap(0)
 	s.use("json:id", "json:amount")
 	s.counter.Resume(last)
+	fetches.Add(-1) // its first one only tries the right
 	s.count("another reader", 2)
 	if whole < 15 || idle > 0 || next > 2 || fetches.Load() > 2 {
 		t.Errorf("Fetches: %d at first, %d without news, %d for a new conflict, %d by another reader", whole, idle, next, fetches.Load())
@@ -222,4 +224,14 @@ func TestTheCountFollowsItsTopic(t *testing.T) {
 	elsewhere.Partition = 1
 	s.skip(conflictOf(`{"id":7}`), elsewhere)
 	s.count("a new partition", 5)
+}
+
+func TestAMissingRightShowsBeforeTheFirstLetter(t *testing.T) {
+	s := newShop(t, 1)
+	s.broker.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: kerr.TopicAuthorizationFailed, Count: 1})
+	_, err := s.counter.Count(t.Context())
+	if status := (inbox.Status{Err: err}); !status.IsDenied() {
+		t.Errorf("without READ: %v", err)
+	}
+	s.count("with it", 0)
 }

@@ -29,6 +29,7 @@ type letterTopic struct {
 	brokers     kafkalog.Brokers
 	client      kafkalog.LeaderClient
 	witnessedAt time.Time
+	mayRead     bool // a Fetch has succeeded
 }
 
 // letterLog is one of its partitions.
@@ -76,7 +77,17 @@ func (t *letterTopic) survey(ctx context.Context) (id [16]byte, logs []letterLog
 			return id, nil, err
 		}
 	}
-	return found.ID, logs, nil
+	return found.ID, logs, t.checkRight(ctx, logs[0])
+}
+
+// checkRight tries to read. Otherwise a missing READ would show only with the first letter.
+func (t *letterTopic) checkRight(ctx context.Context, log letterLog) error {
+	if t.mayRead {
+		return nil
+	}
+	err := t.read(ctx, log, ledger.Span{log.end, log.end}, func(*wire.BatchHeader, []byte) error { return nil })
+	t.mayRead = err == nil
+	return err
 }
 
 // listOffsets returns an offset of each of some partitions.

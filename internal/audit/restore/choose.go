@@ -27,6 +27,9 @@ type message struct {
 	sent      int64          // the earlier of a letter's own timestamp and that in the dead-letter topic
 	decided   ledger.Outcome // of the decision that covers a letter; may be empty
 	partition int32          // where a letter is put back
+	// While a loss is repaired, an open conflict must not take the place of its original. Nor is a repeat missing whose original
+	// has merely expired.
+	isOpen, isSpent bool
 	// at is where a message of the topic is. For a letter it is where its first copy was, if that is known.
 	at place
 	// ruleIDs are its ids under the rules that have skipped letters. A letter has only the id under its own rule, which
@@ -63,6 +66,7 @@ const (
 	tooOld      // it is old, and its original is not known to be in the topic
 	untraceable // an earlier run may have put it back, and Kafka may have deleted that copy
 	settled     // a decision keeps it out
+	undecided   // it is a conflict that waits for a decision
 )
 
 func (c choice) lacksOriginal() bool { return c == orphaned || c == tooOld || c == untraceable }
@@ -211,6 +215,10 @@ func (c *chooser) choose(m message) choice {
 	case c.isSettled(m):
 		c.leaveIfOutdated(m)
 		return settled
+	case m.isOpen && !isKnown:
+		return undecided
+	case m.isSpent && !isKnown:
+		return orphaned
 	case c.onlyConflicts && !isKnown && !(c.hasFirstCopy(m) && c.originals.keeps(m)):
 		return orphaned
 	case r == nil && !c.onlyConflicts && !m.isMarked && c.hasMarked[m.id] && !c.hasOriginal(m) && c.differs(m):

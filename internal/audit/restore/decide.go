@@ -17,7 +17,7 @@ type Obstacle string
 
 const (
 	isThere      Obstacle = "is in the topic already"
-	wasStored    Obstacle = "was stored before"
+	wasStored    Obstacle = "was stored before; only if no consumer has read it, --reopen takes that back"
 	wasDismissed Obstacle = "is dismissed; --reopen takes that back"
 	notDismissed Obstacle = "is not dismissed"
 	isOutdated   Obstacle = "can't be put back, since its record key may have a later value"
@@ -117,6 +117,9 @@ func (j *Job) plan(ctx context.Context, c *chooser, spans []Span, outcome deadle
 		*one = *newConflict(l, m)
 		one.HasOriginal = c.hasOriginal(m)
 		one.Obstacle = j.obstacleOf(c, l, m, outcome)
+		if one.Obstacle == notDismissed && isSingle && l.IsSettled { // Kafka may have deleted its copy before anybody read that
+			one.Obstacle = ""
+		}
 		if one.Obstacle == "" && outcome == deadletter.Stored {
 			c.take(m)
 		}

@@ -2,29 +2,33 @@ package restore
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"hash/maphash"
 	"slices"
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
-	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
-// This file looks for signs that a conflict was sent again with another id. They prove nothing: two payments can be equal.
+// This file has the signs that a conflict was sent again with another id. They prove nothing: two payments can be equal.
 
-// maxTwins is how many are listed for one conflict.
-const maxTwins = 3
+const (
+	// maxTwins is how many are listed for one conflict.
+	maxTwins = 3
+	// clockSkew is how far one sender's clock may be behind another's, in milliseconds.
+	clockSkew = 60_000
+)
 
-// Evidence has the later messages whose compared parts equal those of a conflict.
+// Evidence has the messages whose compared parts equal those of a conflict.
 type Evidence struct {
-	Count   int    `json:"count"`
-	First   []Twin `json:"first"`    // the nearest in time
-	IsWhole bool   `json:"complete"` // all messages since the conflict were compared
+	Count      int    `json:"count"` // of the later ones
+	First      []Twin `json:"first"`
+	IsWhole    bool   `json:"complete"`     // all messages since the conflict were compared
+	JustBefore *Twin  `json:"just_before"`  // the last one within clockSkew before it; may be nil
+	Letters    []Twin `json:"dead_letters"` // other conflicts. One that was put back keeps its time, so it is no later message
 
-	since int64
+	since   int64
+	isBlind bool // the compared parts contain the id
 }
 
 // Twin is such a message.
@@ -33,106 +37,51 @@ type Twin struct {
 	ID   *string `json:"id"`
 	Time *string `json:"time"`
 
-	distance int64 // from the conflict, in milliseconds
+	at       int64     // of a stored one: its timestamp, or a later one before it in its partition
+	conflict [2]uint64 // of a letter: its message.compared
 }
 
-func (e *Evidence) add(entry *audit.Entry, id *string) {
-	distance := max(entry.Timestamp-e.since, e.since-entry.Timestamp)
-	e.Count++
-	if len(e.First) == maxTwins && distance >= e.First[maxTwins-1].distance {
-		return
-	}
-	e.First = append(e.First, Twin{entry.Place(), idtext.Shortened(id), idtext.Time(entry.Timestamp), distance})
-	slices.SortStableFunc(e.First, func(a, b Twin) int { return cmp.Compare(a.distance, b.distance) })
+// add adds a number of later messages, of which these are the first.
+func (e *Evidence) add(count int, first ...Twin) {
+	e.Count += count
+	e.First = append(e.First, first...)
+	slices.SortStableFunc(e.First, func(a, b Twin) int { return cmp.Compare(a.at, b.at) })
 	e.First = e.First[:min(len(e.First), maxTwins)]
+}
+
+func (e *Evidence) addEarlier(t *Twin) {
+	if t != nil && t.at >= e.since-clockSkew && (e.JustBefore == nil || t.at >= e.JustBefore.at) {
+		e.JustBefore = t
+	}
 }
 
 // String returns some indented lines.
 func (e *Evidence) String() string {
 	var b strings.Builder
+	list := func(where string, all ...Twin) {
+		for _, twin := range all {
+			fmt.Fprintf(&b, "    id %s, time %s, %s %v\n", idtext.Shown(twin.ID), idtext.Shown(twin.Time), where, twin.Place)
+		}
+	}
 	if e.Count > 0 {
 		fmt.Fprintf(&b, "  It may have been sent again; its sender knows. Later messages with equal compared parts: %d\n", e.Count)
+		list("stored at", e.First...)
 	}
-	for _, twin := range e.First {
-		fmt.Fprintf(&b, "    id %s, time %s, stored at %v\n", idtext.Shown(twin.ID), idtext.Shown(twin.Time), twin.Place)
+	if e.JustBefore != nil {
+		b.WriteString("  A message with equal compared parts has a slightly earlier time. It came later only if its sender's clock is behind:\n")
+		list("stored at", *e.JustBefore)
+	}
+	if len(e.Letters) > 0 {
+		b.WriteString("  Other conflicts have equal compared parts. If one is the same message under another id, only one of them may be stored:\n")
+		list("dead letter", e.Letters...)
 	}
 	switch {
+	case e.isBlind:
+		b.WriteString("  The rule's compare= covers the id, so a copy with a new id is not recognised. Look for one in your consumer's records.\n")
 	case !e.IsWhole:
 		b.WriteString("  Some later messages may be gone, or can't be read. Look for it in your consumer's records, under any id.\n")
-	case e.Count == 0:
+	case b.Len() == 0:
 		b.WriteString("  No later message in the topic has equal compared parts.\n")
 	}
 	return b.String()
-}
-
-// twinSearch fills in the Evidence of some conflicts.
-type twinSearch struct {
-	job      *Job
-	compare  *identity.Identity
-	ids      *idtext.Reader
-	byValues map[uint64][]*Evidence
-	earliest int64           // of the conflicts
-	reached  map[int32]int64 // the highest timestamp so far, by partition
-	unread   int64           // the time of the last message that can't be compared
-}
-
-func (j *Job) newTwinSearch(all []*Conflict) (*twinSearch, error) {
-	s := &twinSearch{job: j, byValues: make(map[uint64][]*Evidence), reached: make(map[int32]int64), earliest: all[0].Later.since}
-	for _, c := range all {
-		s.byValues[c.read.values] = append(s.byValues[c.read.values], &c.Later)
-		s.earliest = min(s.earliest, c.Later.since)
-	}
-	by, err := identity.Of(j.Rule.Parts)
-	if err != nil {
-		return nil, err
-	}
-	s.compare, err = identity.Of(j.Rule.Compare)
-	if err != nil {
-		return nil, err
-	}
-	s.ids, err = idtext.NewReader(by.Parts(), j.Topic.Name, j.Rule.Registry)
-	return s, err
-}
-
-// see takes the topic's messages in their order. One in an open transaction counts, since it may still be committed.
-func (s *twinSearch) see(ctx context.Context, e *audit.Entry) error {
-	// Producers set the timestamps. So whatever follows a later message is later too, and one without a timestamp may be.
-	at := max(s.reached[e.Partition], e.Timestamp)
-	s.reached[e.Partition] = at
-	if e.Timestamp < 0 {
-		at = s.job.Now.UnixMilli()
-	}
-	if e.Aborted || at < s.earliest {
-		return nil
-	}
-	record := e.Record()
-	reader := identity.Reader{Registry: s.job.Rule.Registry, Topic: s.job.Topic.Name}
-	values, err := reader.ReadByValue(ctx, s.compare, &record)
-	if err != nil || values.Bytes == nil {
-		s.unread = max(s.unread, at)
-		return err
-	}
-	waiting := s.byValues[maphash.Bytes(seed, values.Bytes)]
-	if waiting == nil {
-		return nil
-	}
-	id, err := s.ids.Readable(ctx, &record)
-	for _, evidence := range waiting {
-		if at >= evidence.since {
-			evidence.add(e, id)
-		}
-	}
-	return err
-}
-
-// isWholeFor reports whether each message since a conflict was seen. oldest is that of originals.
-func (s *twinSearch) isWholeFor(c *Conflict, oldest map[int32]int64) bool {
-	topic := s.job.Topic
-	if topic.Compacted() || topic.Moved() > 0 || c.IsLost || !c.read.isComparable() || s.unread >= c.Later.since {
-		return false
-	}
-	return !slices.ContainsFunc(topic.Ranges, func(r audit.Range) bool {
-		first, isDated := oldest[r.Partition]
-		return !isDated || first >= c.Later.since
-	})
 }

@@ -16,6 +16,7 @@ type Losses struct {
 	topic    *audit.Topic
 	registry *identity.Registry
 	named    map[audit.Place][]namedOriginal
+	hasAny   bool // of the letters so far
 }
 
 type namedOriginal struct {
@@ -26,7 +27,7 @@ type namedOriginal struct {
 
 // NewLosses takes a topic that was opened after its letters. Call Expect for these, then See for the topic, and then Has.
 func NewLosses(topic *audit.Topic, registry *identity.Registry) *Losses {
-	return &Losses{topic, registry, make(map[audit.Place][]namedOriginal)}
+	return &Losses{topic: topic, registry: registry, named: make(map[audit.Place][]namedOriginal)}
 }
 
 // idOf returns a digest of a record's id, or 0 if it has none. isRead is false if that is not known.
@@ -77,6 +78,7 @@ func (all *Losses) See(ctx context.Context, b *audit.Batch) {
 				inBatch[o.by.String()] = all.idsIn(ctx, o.by, b)
 			}
 			named[n].isOther = !inBatch[o.by.String()][o.id]
+			all.hasAny = all.hasAny || named[n].isOther
 		}
 	}
 }
@@ -92,9 +94,15 @@ func (all *Losses) idsIn(ctx context.Context, by *identity.Identity, b *audit.Ba
 
 // Has reports whether Kafka has lost a letter's original.
 func (all *Losses) Has(ctx context.Context, l *Letter) bool {
-	if l.FirstPartition >= 0 && int(l.FirstPartition) < len(all.topic.Ranges) && l.FirstOffset >= all.topic.Ranges[l.FirstPartition].End {
+	if all.isBeyondEnd(l) {
+		all.hasAny = true
 		return true
 	}
 	o := all.originalOf(ctx, l)
 	return o != nil && o.isOther
+}
+
+func (all *Losses) isBeyondEnd(l *Letter) bool {
+	logs := all.topic.Ranges
+	return l.FirstPartition >= 0 && int(l.FirstPartition) < len(logs) && l.FirstOffset >= logs[l.FirstPartition].End
 }

@@ -89,6 +89,9 @@ func (j *Job) lettersOf(ctx context.Context, b *audit.Batch, others *passed) (le
 		one := Letter{Letter: l, At: e.Place(), Time: e.Timestamp, ID: id}
 		if !isSelected || j.OnlyMarked && !l.Differs || j.OnlyOtherIdentity && !j.hasOtherIdentity(&one) {
 			others.unselected++
+			if j.onUnselected != nil {
+				j.onUnselected(&one)
+			}
 			continue
 		}
 		letters = append(letters, one)
@@ -130,6 +133,9 @@ func (j *Job) readLetters(ctx context.Context, letters []Letter) ([]message, err
 		read[i].isOld = j.By != nil && j.IDs == nil && l.Time < j.Now.Add(-j.Window).UnixMilli()
 		// Without Since, it may be from an earlier topic of this name.
 		read[i].isOld = read[i].isOld && (!l.IsLost || j.Since.IsZero())
+		if j.repairsLoss(l) {
+			read[i].isOpen, read[i].isSpent = l.IsOpen, !l.Differs && j.isExpired(l)
+		}
 	}
 	return read, nil
 }
@@ -226,6 +232,11 @@ func (j *Job) noteRule(rule string) {
 func identityOf(rule string) string {
 	_, text, _ := strings.Cut(rule, " ")
 	return text
+}
+
+// repairsLoss reports whether a letter is selected only because the log has gone back. The right id has skipped it.
+func (j *Job) repairsLoss(l *Letter) bool {
+	return j.By != nil && !j.OnlyConflicts && j.IDs == nil && j.losses.hasAny && !j.hasOtherIdentity(l)
 }
 
 // hasOtherIdentity reports whether a letter was skipped under another identity than By.

@@ -65,11 +65,13 @@ type Job struct {
 	// SendDecisions writes to the dead-letter topic. It is nil in a dry run.
 	SendDecisions func([]deadletter.Message) error
 
-	box     *inbox.Box                   // nil until decisions are read
-	putBack places                       // the conflicts that Run has put back
-	rules   map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
-	losses  *Losses                      // nil without By
-	seen    identity.PartSet             // the parts of Rule.Compare that a message has
+	allLetters   *audit.Topic                 // Letters from its start, but no newer than Topic
+	onUnselected func(*Letter)                // may be nil
+	box          *inbox.Box                   // nil until decisions are read
+	putBack      places                       // the conflicts that Run has put back
+	rules        map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
+	losses       *Losses                      // nil without By
+	seen         identity.PartSet             // the parts of Rule.Compare that a message has
 }
 
 // sendBytes is about how much is written at once.
@@ -177,6 +179,9 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 func (j *Job) keepsLastValues() bool { return j.LastValueCounts || j.Topic.Compacted() }
 
 func (j *Job) newChooser() *chooser {
+	if j.Letters != nil {
+		j.allLetters = j.Letters.FromStart()
+	}
 	c := newChooser(j.keepsLastValues(), j.By != nil && j.By.OnlyKeyOrContent() && !j.OnlyConflicts)
 	if j.By != nil {
 		j.losses = NewLosses(j.Topic, j.By.Registry)

@@ -72,6 +72,10 @@ func (j *Job) countLeftOut(r *Result, c *chooser, chosen choice, l *Letter, m me
 				r.Undecided++
 			}
 		}
+	case undecided:
+		r.Known++
+		r.Different++
+		r.Undecided++
 	case settled:
 		r.Settled++
 	case outdated:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/fields"
@@ -109,6 +110,9 @@ func (j *Job) show(ctx context.Context, c *chooser, w *waiting) error {
 	if err != nil {
 		return err
 	}
+	if err := j.searchLetters(ctx, twins); err != nil {
+		return err
+	}
 	byID := make(map[[2]uint64][]*Conflict)
 	for _, one := range slices.Concat(w.conflicts, w.repeats) {
 		if one.read.isComparable() && c.hasOriginal(one.read) {
@@ -131,8 +135,8 @@ func (j *Job) show(ctx context.Context, c *chooser, w *waiting) error {
 	if err != nil {
 		return err
 	}
+	twins.finish(c.originals.oldest)
 	for _, one := range w.conflicts {
-		one.Later.IsWhole = twins.isWholeFor(one, c.originals.oldest)
 		if err := j.Show(one); err != nil {
 			return err
 		}
@@ -147,10 +151,24 @@ func (j *Job) rememberEarlier(ctx context.Context, c *chooser) (err error) {
 	}
 	whole := *j
 	whole.OnlyMarked = true
-	whole.Letters, err = j.Letters.Reopen(ctx)
-	if err == nil {
-		_, err = whole.eachLetter(ctx, c, func(*Letter, message) error { return nil })
+	whole.Letters = j.allLetters
+	_, err = whole.eachLetter(ctx, c, func(*Letter, message) error { return nil })
+	return err
+}
+
+// searchLetters gives a search all letters since its first conflict, and the marked ones before, whatever the job selects. Any
+// repeat among them can show that the log has gone back.
+func (j *Job) searchLetters(ctx context.Context, twins *twinSearch) (err error) {
+	whole := *j
+	whole.IDs, whole.Since, whole.OnlyMarked = nil, time.Time{}, true
+	whole.onUnselected = func(l *Letter) {
+		const maxPlaces = 100_000 // limits the memory; an offset beyond the end of the log needs none
+		if l.Time >= twins.earliest && (len(j.losses.named) < maxPlaces || j.losses.isBeyondEnd(l)) {
+			j.losses.Has(ctx, l)
+		}
 	}
+	whole.Letters = j.allLetters
+	_, err = whole.eachLetter(ctx, nil, func(l *Letter, m message) error { return twins.seeLetter(ctx, l, m) })
 	return err
 }
 

@@ -30,7 +30,7 @@ type Outcome string
 const (
 	Stored    Outcome = "stored"
 	Dismissed Outcome = "dismissed"
-	Reopened  Outcome = "reopened" // it takes the earlier dismissals back
+	Reopened  Outcome = "reopened" // it takes the earlier decisions back
 )
 
 // copiedHeaders are the names that addedHeaders have in a decision.

@@ -2,6 +2,7 @@ package auditing
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -52,6 +53,11 @@ func (s *restoreSession) open(ctx context.Context, f *restoreFlags, stdout, stde
 		return err
 	}
 	s.job.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{})
+	var errGone error
+	if errors.Is(err, audit.ErrNoTopic) && (f.dismiss || f.conflicts && f.dryRun) { // its conflicts stay open until they are dismissed
+		s.job.Topic = &audit.Topic{Name: f.topic, Cleanup: "delete"}
+		errGone, err = err, nil
+	}
 	switch {
 	case err != nil:
 		return err
@@ -64,7 +70,14 @@ func (s *restoreSession) open(ctx context.Context, f *restoreFlags, stdout, stde
 		s.job.By, s.job.OnlyConflicts = s.job.Rule, true
 		s.printer = export.Conflicts{Out: stdout, Topic: f.topic, Identity: f.rule.identity, Compare: f.rule.compare, Registry: s.registry}
 	}
-	return s.job.ReadDecisions(ctx)
+	if err := s.job.ReadDecisions(ctx); err != nil || errGone == nil {
+		return err
+	}
+	if s.job.Open() == 0 {
+		return errGone
+	}
+	fmt.Fprintf(stderr, "oncegate restore: warning: %v\n", errGone)
+	return nil
 }
 
 func sendNothing([]deadletter.Message) error { return nil }

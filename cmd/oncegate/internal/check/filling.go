@@ -15,8 +15,9 @@ func (r *Report) EarlierIDs(topics []string, do string) {
 
 // WentBack warns of topics whose logs have gone back within the last day.
 func (r *Report) WentBack(topics []string) {
+	r.hasGoneBack = r.hasGoneBack || len(topics) > 0
 	reportTopics(topics, r.warnOfUnseen, "the log of %s has gone back within the last day, and its lost messages are skipped when they are sent again",
-		"unless you have done so, follow docs/troubleshooting.md#after-a-disaster")
+		"unless you have done so, follow docs/skipped.md#a-log-that-went-back")
 }
 
 // checkFilling warns of the topics that IDEMPOTENCY_REBUILD may not read.

@@ -75,7 +75,7 @@ func (h *history) readDecisions(ctx context.Context, job *restore.Job) error {
 	switch {
 	case h.decisions == 0:
 		return nil
-	case h.decisions+h.marked > smallTopic:
+	case max(h.decisions, h.marked) > smallTopic: // not their sum, or a repair would make them too many
 		return errTooMany
 	}
 	return job.ReadDecisions(ctx)
@@ -106,8 +106,8 @@ func (c *checker) checkOtherIDs(ctx context.Context, n int) *history {
 		case missing > 0:
 			c.warnOfMissing(fmt.Sprintf("%s, and whose %s it lacks: %d", what, id, missing), do)
 		}
-		if unknown > 0 { // in the end, each true repeat outlives its original, by retention or compaction
-			c.Note(fmt.Sprintf("%s, and that lack %s, are outdated, or are too old to compare: %d", what, id, unknown), do)
+		if unknown > 0 { // no alarm, since each true repeat outlives its original in the end
+			c.warnOfUnseen(fmt.Sprintf("%s, and that lack %s, are outdated, or are too old to compare: %d", what, id, unknown), do)
 		}
 	}
 	return h

@@ -86,10 +86,8 @@ func (c *conflict) decisionFor(l *Letter, window int64) (last *Decision) {
 
 // holds reports whether a decision closes anything.
 func (c *conflict) holds(d *Decision) bool {
-	if d.Outcome == Dismissed {
-		return !slices.ContainsFunc(c.decisions, func(later Decision) bool { return later.Outcome == Reopened && d.isBefore(&later.Letter) })
-	}
-	return d.Outcome == Stored && !d.isVoid
+	takesBack := func(later Decision) bool { return later.Outcome == Reopened && d.isBefore(&later.Letter) }
+	return d.Outcome != Reopened && !d.isVoid && !slices.ContainsFunc(c.decisions, takesBack)
 }
 
 // openLetters returns those of the kept letters that no decision covers.

@@ -114,7 +114,8 @@ func countPlainly(current Terms, log []record) int {
 			if d.outcome == "" || d.under(current) != l.under(current) || d.under(d.made) != l.under(d.made) || l.time > d.time+window {
 				return false
 			}
-			return d.outcome == Dismissed && !slices.ContainsFunc(log, reopens) || d.outcome == Stored && (!d.isInferred || d.made.includes(current))
+			closes := d.outcome == Dismissed || d.outcome == Stored && (!d.isInferred || d.made.includes(current))
+			return closes && !slices.ContainsFunc(log, reopens)
 		}
 		if l.outcome == "" && !slices.ContainsFunc(log, covers) {
 			open[l.under(current)] = true
