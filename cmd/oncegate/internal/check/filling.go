@@ -17,7 +17,7 @@ func (r *Report) EarlierIDs(topics []string, do string) {
 func (r *Report) WentBack(topics []string) {
 	r.hasGoneBack = r.hasGoneBack || len(topics) > 0
 	reportTopics(topics, r.warnOfUnseen, "the log of %s has gone back within the last day, and its lost messages are skipped when they are sent again",
-		"unless you have done so, follow docs/skipped.md#a-log-that-went-back")
+		"unless you have done so, follow docs/skipped.md#a-log-that-went-back, before you decide any conflict")
 }
 
 // checkFilling warns of the topics that IDEMPOTENCY_REBUILD may not read.

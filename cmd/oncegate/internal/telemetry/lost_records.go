@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/printable"
@@ -12,6 +13,10 @@ import (
 func adviseOnLosses(all []sign) {
 	for i := range all {
 		one := &all[i]
+		if one.kind == notice.OpenConflicts && slices.ContainsFunc(all, isCurrentLoss) {
+			// Until the replay, the tools can't see that a lost message has paid a conflict again.
+			one.remedy = "first put back what Kafka has lost; then " + one.remedy
+		}
 		if one.cause != notice.OfLostRecords {
 			continue
 		}
@@ -33,6 +38,8 @@ func adviseOnLosses(all []sign) {
 		}
 	}
 }
+
+func isCurrentLoss(s sign) bool { return s.cause == notice.OfLostRecords && !s.isPast }
 
 func remedyForLoss(one *sign, noticedAt time.Time) string {
 	if one.rule == nil || one.rule.Rule.DeadLetter == "" {
