@@ -96,6 +96,7 @@ func benchMillionRepeats(b *testing.B, k *kafka.Cluster) {
 	}
 	time.Sleep(10 * time.Second) // the reader has read each once
 	conflict("second", 2)
+	all := pods
 	pods[0].Kill()
 	pods = pods[1:]
 	conflict("third", 3)
@@ -106,8 +107,12 @@ func benchMillionRepeats(b *testing.B, k *kafka.Cluster) {
 	}
 	s.store.Do(b, "flushall")
 	began := time.Now()
-	pods = []*gate.Gate{s.startDeciding(b, k, binary)}
+	pods = all[:1]
+	pods[0].Restart(b)
 	wait.Until(b, "a new pod has counted", func() bool { return strings.Contains(pods[0].Log(b), `"open": 3`) })
 	b.ReportMetric(time.Since(began).Seconds(), "all-s")
 	b.ReportMetric(received(), "all-kB")
+	for _, pod := range all[1:] { // a pod must outlive its test
+		pod.Restart(b)
+	}
 }
