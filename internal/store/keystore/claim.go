@@ -177,7 +177,7 @@ func (s *backend) appendClaims(ctx context.Context, pipe redis.Pipeliner, reques
 		if r.IsExact() {
 			value = pendingAs(claim, r)
 		}
-		pipe.Process(ctx, noRetry{claims.set(ctx, names.name(r.Key), value, "nx", "get", "px", ttl)})
+		pipe.Process(ctx, noRetry{claims.set(names.name(r.Key), value, "nx", "get", "px", ttl)})
 	}
 }
 

@@ -142,7 +142,7 @@ func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, author re
 		text.Grow(len(sh.ids) * (nameLen + storedLen + fineLen))
 		for _, id := range sh.ids {
 			// The options are in capitals, so that a trace shows that this is not a claim.
-			pipe.Process(ctx, sets.set(ctx, text.name(id.Key), text.stored(id.Place), "NX", "GET", "PX", max(1, id.At+author.Adds-now)))
+			pipe.Process(ctx, sets.set(text.name(id.Key), text.stored(id.Place), "NX", "GET", "PX", max(1, id.At+author.Adds-now)))
 		}
 	})
 	if err != nil {

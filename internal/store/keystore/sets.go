@@ -28,14 +28,15 @@ var released = sync.Pool{New: func() any { return new(setList) }}
 func newSetList() *setList { return released.Get().(*setList) }
 
 // set adds a command. It is valid until release is called.
-func (c *setList) set(ctx context.Context, name string, args ...any) *redis.StatusCmd {
+func (c *setList) set(name string, args ...any) *redis.StatusCmd {
 	if c.used == len(c.all) {
 		c.all = append(c.all, new(command))
 	}
 	one := c.all[c.used]
 	c.used++
 	one.name = name
-	one.StatusCmd = *redis.NewStatusCmd(ctx, append(append(one.args[:0], "set", &one.name), args...)...)
+	// Only the pipeline's context counts. A caller's would keep its batches alive for as long as the pool has this command.
+	one.StatusCmd = *redis.NewStatusCmd(context.Background(), append(append(one.args[:0], "set", &one.name), args...)...)
 	return &one.StatusCmd
 }
 

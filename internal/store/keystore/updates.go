@@ -151,7 +151,7 @@ func (s *backend) appendUpdate(ctx context.Context, pipe redis.Pipeliner, sets *
 	if time.Now().Before(u.uncheckedUntil) {
 		u.uncheckedUntil = time.Time{} // if it is sent again, the store may be another one
 		for i, name := range u.names {
-			pipe.Process(ctx, sets.set(ctx, name, &u.values[i], "px", left))
+			pipe.Process(ctx, sets.set(name, &u.values[i], "px", left))
 		}
 		return
 	}
