@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -284,8 +285,16 @@ var ErrNoTopic = errors.New("doesn't exist in this cluster (or its Describe perm
 
 // FromStart returns the same topic with the same ends, but from the start of each log.
 func (t *Topic) FromStart() *Topic {
-	whole := *t
-	whole.Ranges = slices.Clone(t.Ranges)
+	whole := Topic{
+		Name:         t.Name,
+		Ranges:       slices.Clone(t.Ranges),
+		Cleanup:      t.Cleanup,
+		client:       t.client,
+		id:           t.id,
+		leaders:      maps.Clone(t.leaders),
+		retryTimeout: t.retryTimeout,
+		decoder:      t.decoder,
+	}
 	for i, r := range whole.Ranges {
 		whole.Ranges[i].Start = r.LogStart
 	}
