@@ -19,7 +19,6 @@ import (
 )
 
 var (
-	byID   = keyed.Rule{Topics: topic, By: records.ByHeader, Header: "id"}
 	byJSON = keyed.Rule{Topics: topic, By: records.ByParts, Parts: "json:id"}
 )
 
