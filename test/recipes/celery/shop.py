@@ -26,7 +26,7 @@ def charge(self, number):
 
 
 if ledger:
-    app.worker_main("worker -P solo --without-gossip --without-mingle --without-heartbeat".split())
+    app.worker_main(["worker", "-P", "solo", "--without-gossip", "--without-mingle", "--without-heartbeat"])
 else:
     for line in sys.stdin:
         charge.apply_async((line.strip(),), task_id="pay-" + line.strip())
