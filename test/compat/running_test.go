@@ -40,6 +40,7 @@ func running(t *testing.T, of tree, f facts) {
 	}
 
 	env := []string{"UPSTREAM_BROKERS=" + k.addr, "ADMIN_ADDRESS=" + g.Admin, "LISTEN_ADDRESS=" + g.Bootstrap(), "BROKER_LISTEN_COUNT=1"}
+	env = append(env, "UPSTREAM_REFRESHH=1m") // misspelt, so that the check has a warning whose fields can be compared
 	for _, line := range []string{
 		"", // its ports are taken
 		"config", "check", "check kafka", "check kafka --json", "check kafka --unknown",
