@@ -11,7 +11,7 @@ import (
 type Store interface {
 	// Get returns "" if there is none.
 	Get(ctx context.Context) (string, error)
-	// Swap replaces it if it is old, or if there is none. Then it returns old, and otherwise what it is.
+	// Swap sets the entry to value if it equals old or is missing, and returns old. Otherwise it returns the entry.
 	Swap(ctx context.Context, old, value string) (was string, err error)
 }
 
@@ -53,7 +53,8 @@ func (w *Watch) saw(text string, isRecent bool) {
 			w.lease.Abandoned()
 		}
 	}
-	if e.Count != nil && w.take(*e.Count, time.Now().Add(-age)) {
+	isWhole := e.Count != nil && (e.Count.Open == 0 || len(e.Count.Topics) > 0) // the alarm needs a topic
+	if isWhole && w.take(*e.Count, time.Now().Add(-age)) {
 		w.resumeAt = e.Count
 	}
 }

@@ -3,6 +3,7 @@ package inbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -64,7 +65,7 @@ func (p *pod) Count(ctx context.Context) (Count, error) {
 	case <-ctx.Done():
 	}
 	p.takes = 0
-	return Count{Tally: ledger.Tally{Open: int(p.fleet.open.Load())}, Trails: []ledger.Trail{{End: 1e6}}}, nil
+	return Count{Tally: ledger.Tally{Open: int(p.fleet.open.Load()), Topics: []string{"payments"}}, Trails: []ledger.Trail{{End: 1e6}}}, nil
 }
 
 func (p *pod) Resume(c Count) {
@@ -201,5 +202,16 @@ func TestAJobDoesNotTrustYesterdaysCount(t *testing.T) {
 		f.start(t, &pod{})[0].kill()
 		f.expect(t, 1, 24*time.Hour, nil)
 		f.expect(t, 1, 0, f.start(t, &pod{}))
+	})
+}
+
+func TestADamagedCountIsNotTaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fleet{entry: fmt.Sprintf(`{"written":%d,"count":{"open":3}}`, time.Now().UnixMilli())}
+		pods := f.start(t, &pod{})
+		if s := pods[0].Status(); s.Open != 0 || s.IsCurrent() {
+			t.Errorf("the pod has %+v", s)
+		}
+		f.expect(t, 1, 3*Beat, pods)
 	})
 }
