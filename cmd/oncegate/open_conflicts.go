@@ -75,7 +75,12 @@ func (all *conflictWatches) watchFor(ctx context.Context, rules config.KeyRules,
 		}
 	}
 	counter := inbox.NewCounter(all.cluster, r.DeadLetter, rule)
-	w.OpenConflicts = &telemetry.OpenConflicts{Watch: inbox.NewWatch(counter, earlier), Rule: keyRules(rules)[n].Name().String(), DeadLetter: r.DeadLetter}
+	w.OpenConflicts = &telemetry.OpenConflicts{
+		Watch:      inbox.NewWatch(counter, earlier),
+		Rule:       keyRules(rules)[n].Name().String(),
+		DeadLetter: r.DeadLetter,
+		Has:        rule.Has,
+	}
 	ctx, w.stop = context.WithCancel(ctx)
 	go func() {
 		defer counter.Close()

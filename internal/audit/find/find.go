@@ -76,7 +76,7 @@ func Search(ctx context.Context, job *restore.Job, commands Commands) (*Report, 
 		if !story.Found {
 			story.Similar = job.IDs.Similar(story.ID)
 		}
-		if canRestore && story.restores > 0 {
+		if canRestore && len(story.restorable) > 0 {
 			story.Restore = commands.Conflicts(story.restorable)
 		}
 		if story.OriginalLost {
@@ -206,7 +206,6 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		}
 	}
 	if v == restore.Missing && !l.IsSettled {
-		story.restores++
 		if !slices.Contains(story.restorable, l.ID.Exact) {
 			story.restorable = append(story.restorable, l.ID.Exact)
 		}

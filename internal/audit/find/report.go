@@ -54,7 +54,6 @@ type Story struct {
 	settled            map[ledger.Key]ledger.Outcome
 	closing            string   // the command that closes an open conflict which the topic has
 	restorable         []string // the exact ids for Restore
-	restores           int      // how many messages it puts back
 	original           restore.Deletion
 	lostBy             string // the identity under which the first such message was skipped
 	lostAt             int64  // and when

@@ -67,7 +67,7 @@ func (r *Report) writeStory(b *strings.Builder, s *Story) {
 		fmt.Fprintf(b, "An open conflict is in the topic already. This closes it, and stores no message:\n  %s\n", s.closing)
 	}
 	switch {
-	case s.restores > 0 && r.Compare == "":
+	case len(s.restorable) > 0 && r.Compare == "":
 		b.WriteString("A repeat with a new time looks the same. To tell them apart, name the parts that must be equal with compare= in the rule, and search again.\n")
 	case s.OriginalLost:
 		fmt.Fprintf(b, "Other messages may be missing, too. docs/skipped.md#a-log-that-went-back has the way back. It begins with:\n  %s\n", printable.Text(s.wayBack))

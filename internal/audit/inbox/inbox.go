@@ -46,7 +46,7 @@ func newBook(r *Rule, limit int) book {
 
 // termsOf returns the zero value for a rule that this release can't read.
 func termsOf(id, compare string) ledger.Terms {
-	parts, err := identity.Parse(compare)
+	parts, err := identity.Of(compare)
 	if err != nil {
 		return ledger.Terms{}
 	}

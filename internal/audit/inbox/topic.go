@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
@@ -69,7 +68,7 @@ func (t *letterTopic) survey(ctx context.Context) (id [16]byte, logs []letterLog
 			}
 			ends, err := listOffsets(ctx, leader, kafkalog.Newest, partitions)
 			for _, p := range partitions {
-				logs[p] = letterLog{p, addr, starts[p], ends[p]}
+				logs[p] = letterLog{p, addr, starts[p].Offset, ends[p].Offset}
 			}
 			return err
 		})
@@ -90,25 +89,21 @@ func (t *letterTopic) checkRight(ctx context.Context, log letterLog) error {
 	return err
 }
 
-// listOffsets returns an offset of each of some partitions.
-func listOffsets(ctx context.Context, leader *kafkalog.Reader, at int64, partitions []int32) (map[int32]int64, error) {
-	resp, err := leader.Ask(ctx, kafkalog.ListOffsetsRequest(leader.Topic, kafkalog.AsConsumer, at, partitions...))
+// listOffsets fails unless it gets an offset for each of some partitions.
+func listOffsets(ctx context.Context, leader *kafkalog.Reader, at int64, partitions []int32) (map[int32]kafkalog.Answer, error) {
+	answers, err := kafkalog.ListOffsets(ctx, leader, kafkalog.AsConsumer, at, partitions)
 	if err != nil {
 		return nil, err
 	}
-	offsets := make(map[int32]int64)
-	for _, topic := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, p := range topic.Partitions {
-			if p.ErrorCode != wire.None {
-				return nil, fmt.Errorf("partition %d: %w", p.Partition, kafkaerr.FromCode(p.ErrorCode))
-			}
-			offsets[p.Partition] = p.Offset
+	for _, p := range partitions {
+		switch answer, isAnswered := answers[p]; {
+		case !isAnswered:
+			return nil, sarama.ErrIncompleteResponse
+		case answer.Code != wire.None:
+			return nil, fmt.Errorf("partition %d: %w", p, kafkaerr.FromCode(answer.Code))
 		}
 	}
-	if len(offsets) < len(partitions) {
-		return nil, sarama.ErrIncompleteResponse
-	}
-	return offsets, nil
+	return answers, nil
 }
 
 // read calls each for the batches of a span, until it fails.

@@ -29,7 +29,7 @@ type message struct {
 	partition int32          // where a letter is put back
 	// While a loss is repaired, an open conflict must not take the place of its original. Nor is a repeat missing whose original
 	// has merely expired.
-	isOpen, isSpent bool
+	isOpen, repeatsExpired bool
 	// at is where a message of the topic is. For a letter it is where its first copy was, if that is known.
 	at place
 	// ruleIDs are its ids under the rules that have skipped letters. A letter has only the id under its own rule, which
@@ -217,7 +217,7 @@ func (c *chooser) choose(m message) choice {
 		return settled
 	case m.isOpen && !isKnown:
 		return undecided
-	case m.isSpent && !isKnown:
+	case m.repeatsExpired && !isKnown:
 		return orphaned
 	case c.onlyConflicts && !isKnown && !(c.hasFirstCopy(m) && c.originals.keeps(m)):
 		return orphaned

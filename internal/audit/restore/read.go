@@ -134,7 +134,7 @@ func (j *Job) readLetters(ctx context.Context, letters []Letter) ([]message, err
 		// Without Since, it may be from an earlier topic of this name.
 		read[i].isOld = read[i].isOld && (!l.IsLost || j.Since.IsZero())
 		if j.repairsLoss(l) {
-			read[i].isOpen, read[i].isSpent = l.IsOpen, !l.Differs && j.isExpired(l)
+			read[i].isOpen, read[i].repeatsExpired = l.IsOpen, !l.Differs && j.isExpired(l)
 		}
 	}
 	return read, nil

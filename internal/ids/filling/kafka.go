@@ -173,28 +173,23 @@ func askLeader(ctx context.Context, log *kafkalog.Reader, t *Topic, all []*parti
 
 // listOffsets asks for an offset in some partitions. It calls set for each, or sets its error.
 func listOffsets(ctx context.Context, log *kafkalog.Reader, replica int32, at int64, all []*partition, set func(*partition, int64)) error {
-	req, asked := kafkalog.NewListOffsets(replica), make(map[int32]*partition)
+	var indexes []int32
 	for _, p := range all {
-		kafkalog.AddToListOffsets(req, log.Topic, at, p.index)
-		asked[p.index] = p
+		indexes = append(indexes, p.index)
 	}
-	resp, err := log.Ask(ctx, req)
+	answers, err := kafkalog.ListOffsets(ctx, log, replica, at, indexes)
 	if err != nil {
 		return err
 	}
 	for _, p := range all {
-		p.err = sarama.ErrIncompleteResponse
-	}
-	for _, topic := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, answer := range topic.Partitions {
-			switch p := asked[answer.Partition]; {
-			case p == nil:
-			case answer.ErrorCode != wire.None:
-				p.err = sarama.KError(answer.ErrorCode)
-			default:
-				p.err = nil
-				set(p, answer.Offset)
-			}
+		switch answer, isAnswered := answers[p.index]; {
+		case !isAnswered:
+			p.err = sarama.ErrIncompleteResponse
+		case answer.Code != wire.None:
+			p.err = sarama.KError(answer.Code)
+		default:
+			p.err = nil
+			set(p, answer.Offset)
 		}
 	}
 	return nil

@@ -59,6 +59,21 @@ func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, er
 	return r.offsetIn(r.Ask(ctx, ListOffsetsRequest(r.Topic, replica, at, r.Index)))
 }
 
+// ListOffsets is Reader.Offset for several partitions of one leader. It returns the answer for each that the response has.
+func ListOffsets(ctx context.Context, r *Reader, replica int32, at int64, indexes []int32) (map[int32]Answer, error) {
+	resp, err := r.Ask(ctx, ListOffsetsRequest(r.Topic, replica, at, indexes...))
+	if err != nil {
+		return nil, err
+	}
+	answers := make(map[int32]Answer)
+	for _, topic := range resp.(*kmsg.ListOffsetsResponse).Topics {
+		for _, p := range topic.Partitions {
+			answers[p.Partition] = Answer{p.ErrorCode, p.Offset}
+		}
+	}
+	return answers, nil
+}
+
 // offsetIn returns the offset in the result of a ListOffsets request.
 func (r *Reader) offsetIn(resp kmsg.Response, err error) (int64, error) {
 	if err != nil {

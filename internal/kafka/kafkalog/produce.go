@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Answer is the answer for one batch.
+// Answer is a broker's answer for one partition.
 type Answer struct {
 	Code   int16
 	Offset int64

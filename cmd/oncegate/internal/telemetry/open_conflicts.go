@@ -22,6 +22,7 @@ import (
 type OpenConflicts struct {
 	*inbox.Watch
 	Rule, DeadLetter string
+	Has              func(topic string) bool // see inbox.Rule
 
 	shownSince atomic.Int64 // in milliseconds; 0 while there is nothing to say
 	// Only NoteCount uses these.
@@ -53,7 +54,7 @@ func (s *Server) openOf(rule string) *ledger.Tally {
 // NoteCount is called at each beat of a watch. It logs what has changed.
 func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 	if status.IsCurrent() {
-		s.proxy.Stats().Messages.DeadLetters.Marked.NoteRead(w.DeadLetter, s.isOfRule(w.Rule), status.HasRead)
+		s.proxy.Stats().Messages.DeadLetters.Marked.NoteRead(w.DeadLetter, w.Has, status.HasRead)
 	}
 	about := []zap.Field{zap.String("rule", w.Rule), zap.String("dead_letter", w.DeadLetter)}
 	switch {
@@ -77,14 +78,6 @@ func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 		w.shownSince.Store(0)
 	} else {
 		w.shownSince.CompareAndSwap(0, time.Now().UnixMilli())
-	}
-}
-
-// isOfRule returns a function that reports whether a topic has this rule.
-func (s *Server) isOfRule(name string) func(topic string) bool {
-	return func(topic string) bool {
-		rule := (&scene{rules: s.proxy.RuleStates()}).ruleOf(topic)
-		return rule != nil && rule.Name == name
 	}
 }
 

@@ -29,6 +29,7 @@ func (fixedCount) Resume(inbox.Count) {}
 func (r *rig) counted(open int, end int64) string {
 	c := fixedCount{Tally: ledger.Tally{Open: open, Topics: []string{topic}[:min(1, open)]}, Trails: []ledger.Trail{{End: end}}}
 	w := &OpenConflicts{Watch: inbox.NewWatch(c, inbox.Count{}), Rule: "orders json:id", DeadLetter: "left-out"}
+	w.Has = func(name string) bool { return name == topic }
 	if old := r.server.watchOf(w.Rule); old != nil {
 		w.logged = old.logged
 	}
