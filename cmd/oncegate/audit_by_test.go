@@ -91,8 +91,8 @@ func TestAuditTellsWhatARuleWouldDo(t *testing.T) {
 		note              string
 	}{
 		{"spread", "json:id", "7d", 2, 2, "differs from the original's: 1;"},
-		{"spread", "json:id", "1m", 1, 1, "would have left out: 1"},
-		{"spread", "header:id", "1m", 2, 1, "would have left out: 1"}, // each copy is near the one before it
+		{"spread", "json:id", "1m", 1, 1, "would have skipped: 1"},
+		{"spread", "header:id", "1m", 2, 1, "would have skipped: 1"}, // each copy is near the one before it
 		{"spread", "header:my id", "0", 2, 2, ""},
 		{"spread", "json:ID", "0", 0, 0, "records without an id: 3; json:ID is missing"},
 		{"spread", "json:id+header:\x1b[2J", "0", 0, 0, `header:\x1b[2J is missing`},

@@ -80,7 +80,7 @@ func TestAuditCountsWhatEnforceLeavesOut(t *testing.T) {
 		if leftOut == 0 || found != leftOut || before.Rule.LeftOut != leftOut || after.Found(scan.DuplicateByKey) != 0 || before.Keyless != after.Keyless {
 			t.Errorf("%s: Oncegate has left out %d records. Without it:\n%v\nWith it:\n%v", by, leftOut, &before, &after)
 		}
-		if by == "json:id" && !strings.Contains(before.String(), "so it may leave out fewer") {
+		if by == "json:id" && !strings.Contains(before.String(), "so it may skip fewer") {
 			t.Errorf("no note about the tombstones:\n%v", &before)
 		}
 	}

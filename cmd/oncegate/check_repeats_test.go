@@ -65,7 +65,7 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 	for name, record := range topics {
 		fill(t, k, name, 198, record)
 	}
-	const loses = "enforce would leave out 178 of the newest 198 records of customers: they have the json:customer of an earlier one, but differ in json:id"
+	const loses = "enforce would skip 178 of the newest 198 records of customers: they have the json:customer of an earlier one, but differ in json:id"
 	for _, c := range []struct {
 		rule  string
 		ready bool
@@ -82,7 +82,7 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 		{"retimed json:id enforce dead-letter=kept", true, "add compare=json:cents to the rule"},
 		{"customers json:customer enforce conflict=reject", false, "conflict=reject refuses 178 of"},
 		{"customers json:id enforce", true, ""},
-		{"one json:id enforce", false, "leave out 1 of the newest 198 records of one: they have the json:id of an earlier one, but differ in json:cents"},
+		{"one json:id enforce", false, "would skip 1 of the newest 198 records of one: they have the json:id of an earlier one, but differ in json:cents"},
 		{"one json:id enforce conflict=reject", true, "conflict=reject refuses 1 of"},
 		{"one json:id enforce window=30m", true, ""},
 		{"equal json:id enforce", true, ""},

@@ -99,7 +99,7 @@ func TestFindOnePaymentAndPutItBack(t *testing.T) {
 
 	// Another message with a known id, which has no dead letter, still speaks against the rule.
 	produceForAudit(t, auditProducer(t, broker), "payments", sentPayment("b", "7", 7, 3100))
-	expectCommand(t, "check kafka", 1, "Not ready", "would leave out 1 of")
+	expectCommand(t, "check kafka", 1, "Not ready", "would skip 1 of")
 }
 
 // Whatever an id holds, the printed command puts back its conflict, and no other.
@@ -150,7 +150,7 @@ func TestToolsCompareNumbersByValue(t *testing.T) {
 	expectCommand(t, "find --topic payments --id a", 0, "repeat of 0/0: json:amount has an equal number in another form", "--close-stored", "!--letter", "!--conflicts")
 	expectCommand(t, "restore --topic payments --conflicts", 0, "put back into payments: 1\n", "only the proxy counts as a conflict: 1\n")
 	produceForAudit(t, auditProducer(t, broker), "payments", pay("a", "1.25e1"))
-	expectCommand(t, "check kafka", 0, "Ready.", "1 with an equal number in another form", "!leave out")
+	expectCommand(t, "check kafka", 0, "Ready.", "1 with an equal number in another form", "!would skip")
 }
 
 func TestRestoreAfterTheOriginalsHaveExpired(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/oncegate/oncegate/test/audited"
 )
 
-// The audit finds the records that a rule would leave out, and no others.
+// The audit finds the records that a rule would skip, and no others.
 func TestNewDeliveriesAndTombstonesAreNoDuplicates(t *testing.T) {
 	t.Parallel()
 	cluster, client := audited.Cluster(t)

@@ -37,7 +37,7 @@ type Rule struct {
 // checksIDs reports whether the audit looks for duplicates by id.
 func (o *Options) checksIDs() bool { return o.KeyHeader != "" || o.Identity != nil }
 
-// idCheck reads ids with the proxy's own code, and counts what the proxy would leave out.
+// idCheck reads ids with the proxy's own code, and counts what the proxy would skip.
 type idCheck struct {
 	Rule
 	id          records.Identity
@@ -155,7 +155,7 @@ func (k *idCheck) add(d *digest) {
 // notes explains where the rule differs from the findings, and why records have no id. For a check
 // by KeyHeader, it mentions only what is unexpected.
 func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
-	note(o.Identity != nil && r.withID > 0 || r.LeftOut != found, "records that an enforced rule with this id would have left out: %d", r.LeftOut)
+	note(o.Identity != nil && r.withID > 0 || r.LeftOut != found, "records that an enforced rule with this id would have skipped: %d", r.LeftOut)
 	note(r.Conflicts > 0, "duplicates by id whose record key or value differs from the original's: %d; if they are messages of their own, a rule with this id loses them", r.Conflicts)
 	note(r.InTransactions > 0 && r.LeftOut != found, "records of committed transactions: %d; rules don't apply to them", r.InTransactions)
 	note(r.NewDeliveries > 0, "new deliveries, with a known id but other delivery headers: %d; %s", r.NewDeliveries, match.IfMarksWereCopied)
@@ -163,7 +163,7 @@ func (r *Rule) notes(note func(bool, string, ...any), o *Options, found int64) {
 	if o.Identity == nil {
 		return
 	}
-	note(r.deletes > 0 && r.LeftOut > 0, "tombstones without an id: %d; after one, a rule stores the repeats for its record key again, so it may leave out fewer", r.deletes)
+	note(r.deletes > 0 && r.LeftOut > 0, "tombstones without an id: %d; after one, a rule stores the repeats for its record key again, so it may skip fewer", r.deletes)
 	for _, lack := range sorting.Sorted(maps.Keys(r.lacks), func(a, b identity.Lack) int { return strings.Compare(a.String(), b.String()) }) {
 		note(true, "records without an id: %d; %s", r.lacks[lack], printable.Text(lack.String()))
 	}

@@ -41,7 +41,7 @@ type Suggestion struct {
 	Sure            bool     `json:"sure"`              // there are no doubts: all repeats are equal, byte for byte
 	Doubts          []Remark `json:"doubts"`
 	WithID          int      `json:"with_id"`    // records
-	Duplicates      int      `json:"duplicates"` // that the rule would have left out
+	Duplicates      int      `json:"duplicates"` // that the rule would have skipped
 	Apart           *Apart   `json:"apart"`      // nil without duplicates
 	RepeatsDifferIn []string `json:"repeats_differ_in"`
 
@@ -131,7 +131,7 @@ func (a *Advice) Text(show int) string {
 		return fmt.Sprintf("%s  duplicates among these records: %d, doubts: %d", fields.Short(s.Identity), s.Duplicates, len(s.Doubts))
 	})
 	section(&b, "warning: these repeat in records that differ in more than times and traces. Use one only if such records are the same message:", a.Warnings, show, func(w Warning) string {
-		return fmt.Sprintf("%s  would leave out %d such records, such as %v after %v; they differ in %s",
+		return fmt.Sprintf("%s  would skip %d such records, such as %v after %v; they differ in %s",
 			fields.Short(w.Identity), w.WouldLose, w.Example.Places[1], w.Example.Places[0], fields.Some(w.DifferIn))
 	})
 	section(&b, "not suggested:", a.Refused, show, func(r Refused) string { return fields.Short(r.Identity) + "  " + r.Text })
@@ -160,7 +160,7 @@ func (s *Suggestion) write(b *strings.Builder, records int) {
 		b.WriteString("each of them equals its original, byte for byte\n")
 	}
 	section(b, "the sample does not prove that this is an id:", s.Doubts, len(s.Doubts), func(r Remark) string { return "- " + r.Text })
-	fmt.Fprintf(b, "\nto enforce it and keep all that it leaves out, create the topic %s, and set:\n\n  %s\n", s.deadLetter, Setting(s.WithDeadLetter))
+	fmt.Fprintf(b, "\nto enforce it and keep all that it skips, create the topic %s, and set:\n\n  %s\n", s.deadLetter, Setting(s.WithDeadLetter))
 	if s.lacksCompare {
 		b.WriteString("\nfirst add compare= to it, with the fields that must be equal in a true repeat (docs/reference/rules.md#conflicts)\n")
 	}

@@ -149,7 +149,7 @@ func (j *judge) doubts(t *trial) []Remark {
 		doubt(t.id.shape != fields.Random && t.id.role != roleDeclared, "not_random",
 			"%s is not random; if it starts again, or each producer counts for itself, messages are lost", id)
 	}
-	doubt(t.repeats*2 > t.covered, "mostly_duplicates", "most records would be left out: %d of %d", t.repeats, t.covered)
+	doubt(t.repeats*2 > t.covered, "mostly_duplicates", "most records would be skipped: %d of %d", t.repeats, t.covered)
 	doubt(t.repeats > t.stopped, "transactions", "duplicates in transactions, to which no rule applies: %d", t.repeats-t.stopped)
 	doubt(!j.coversAll(t), "missing", "records without this id, which a rule does not protect: %d", j.withValue-t.withValue)
 	tombstones := len(j.Rows) - j.withValue - (t.covered - t.withValue)

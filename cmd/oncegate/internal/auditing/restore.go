@@ -144,7 +144,7 @@ func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
 	set.BoolVar(&f.all, "all", false, "instead of --by: put back every dead letter of the topic, also repeats, dismissed conflicts and outdated values")
 	set.Func("letter", "put back the conflict whose dead letter is at this `place`, such as 0/5, or those in a range such as 0/5-9; repeat the flag for more", f.parseLetter)
 	set.BoolVar(&f.dismiss, "dismiss", false, "with --letter: close the conflict without putting it back")
-	set.BoolVar(&f.reopen, "reopen", false, "with --letter: take a dismissal back")
+	set.BoolVar(&f.reopen, "reopen", false, "with --letter: open a conflict again that was dismissed, or whose copy Kafka has deleted")
 	set.BoolVar(&f.closeStored, "close-stored", false, "put nothing back; only close the open conflicts that the topic has")
 	set.BoolVar(&f.dryRun, "dry-run", false, "write nothing; only count, and with --conflicts or --letter show the messages")
 	if err := parseOrHelp(set, args, restoreUsage, stderr); err != nil {

@@ -94,9 +94,9 @@ func (c *checker) checkRuleTopics(all []topic) {
 	}
 	reportTopics(noID, c.Problem, "Kafka gives %s no topic id, so the rule can't be enforced there", needsTopicIDs)
 	reportTopics(failing, c.Problem, "Oncegate's user may not ask whether Kafka compacts %s, so the rule with key or record-key gives producers an error", "give it DESCRIBE_CONFIGS on these topics")
-	reportTopics(risky, c.Note, "Oncegate's user may not ask whether Kafka compacts %s: if it does, the rule with content can leave out a value that is meant to replace a newer one", "give it DESCRIBE_CONFIGS on these topics")
+	reportTopics(risky, c.Note, "Oncegate's user may not ask whether Kafka compacts %s: if it does, the rule with content can skip a value that is meant to replace a newer one", "give it DESCRIBE_CONFIGS on these topics")
 	reportTopics(compacted, c.Note, "Kafka compacts %s, so rules with only key, record-key or content are not enforced there", "name an id in the rule, such as header:NAME or json:PATH; if each message has a record key of its own, add compacted=enforce")
-	reportTopics(replayed, c.Note, "Kafka compacts %s: if a program sends messages again that are older than the rule's window, they are stored while newer ones are left out, so a record key can end with an old value",
+	reportTopics(replayed, c.Note, "Kafka compacts %s: if a program sends messages again that are older than the rule's window, they are stored while newer ones are skipped, so a record key can end with an old value",
 		"choose a window= that reaches further back than any replay")
 	reportTopics(shortRetention, c.Note, fmt.Sprintf("Kafka deletes messages of %%s before IDEMPOTENCY_WINDOW=%v is over, so Oncegate can't always read their ids again", c.plan.Window),
 		"set retention.ms of these topics to a longer time, or IDEMPOTENCY_WINDOW to a shorter one")

@@ -92,7 +92,7 @@ func TestReportNamesWhatIsNotProtected(t *testing.T) {
 		"no such topic":             {orders{}, rule("order", "header", true), true, "the rule for order applies to none"},
 		"may not ask":               {orders{denied: untold}, nil, true, "give it DESCRIBE_CONFIGS on"},
 		"may not ask, key":          {orders{denied: untold}, rule("orders", "key", true), false, "gives producers an error"},
-		"may not ask, content":      {orders{denied: untold}, rule("orders", "content", true), true, "the rule with content can leave out"},
+		"may not ask, content":      {orders{denied: untold}, rule("orders", "content", true), true, "the rule with content can skip"},
 		"may not read":              {orders{denied: []kmsg.ACLOperation{read}}, nil, true, "give it READ on"},
 		"may neither ask, nor read": {orders{denied: []kmsg.ACLOperation{read, describeConfigs}}, nil, true, "give it DESCRIBE_CONFIGS and READ on"},
 	} {

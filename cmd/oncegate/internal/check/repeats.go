@@ -45,7 +45,7 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	if s.lettersUnread {
 		accept += ". If they are conflicts that were put back, the rule can stay; the check could not read " + rule.DeadLetter + " to see that"
 	}
-	text := "enforce would leave out " + count(different) + ": they " + same
+	text := "enforce would skip " + count(different) + ": they " + same
 	switch {
 	case different > 0 && rule.DeadLetter != "" && (rule.DropConflicts || different == s.otherHeaders):
 		c.Note(text, "if they are messages of their own, correct the rule; until then, they go to "+rule.DeadLetter)
@@ -56,7 +56,7 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	case different > 0:
 		c.Note(text, "unless they are repeats, correct the rule before you enforce it; "+findID)
 	case retimed > 0 && s.otherContent > 0 && !rule.DropConflicts:
-		c.Note("enforce would leave out "+count(retimed)+": they "+same,
+		c.Note("enforce would skip "+count(retimed)+": they "+same,
 			"if these are repeats with a new time, "+addCompare+", so that only real conflicts count; if each time is an event of its own, add that field to the identity, "+notice.OnlyIfKept)
 	}
 }
@@ -72,7 +72,7 @@ func (c *checker) checkCompared(rule *Rule, s *Sample) {
 			"let all senders write numbers in the same form, or remove conflict=reject")
 	}
 	if s.uncompared > 0 {
-		c.Note(fmt.Sprintf("enforce would leave out %d of the newest %d records of %s as repeats: they have the %s and the %s of an earlier one, but differ in %s",
+		c.Note(fmt.Sprintf("enforce would skip %d of the newest %d records of %s as repeats: they have the %s and the %s of an earlier one, but differ in %s",
 			s.uncompared, s.Records, s.Topic, printable.Text(rule.Identity.String()), printable.Text(rule.Compare.String()), fields.Some(s.ignoredIn)),
 			"if they are messages of their own, correct the rule: add a part to compare= or to the id, "+notice.OnlyIfKept)
 	}

@@ -197,7 +197,7 @@ func (c *checker) checkCompaction(all []topic) {
 			noDescribe = append(noDescribe, t.name)
 		}
 	}
-	reportTopics(noReadNoDescribe, c.Note, "Oncegate's user may neither ask whether Kafka compacts %s, nor read there: on a compacted topic, a value that is written again after an error may be left out",
+	reportTopics(noReadNoDescribe, c.Note, "Oncegate's user may neither ask whether Kafka compacts %s, nor read there: on a compacted topic, a value that is written again after an error may be skipped",
 		"give it DESCRIBE_CONFIGS and READ on the topics that clients write to")
 	reportTopics(noDescribe, c.Note, "Oncegate's user may not ask whether Kafka compacts %s: a retry is stored twice if another value of its record key was written since",
 		"give it DESCRIBE_CONFIGS on the topics that clients write to")
