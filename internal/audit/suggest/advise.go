@@ -132,6 +132,9 @@ func (j *judge) doubts(t *trial) []Remark {
 	}
 	doubt(t.unequal > 0, "repeats_differ", "repeats that differ from their originals in %s: %d; if that makes them messages of their own, they are lost",
 		fields.Some(t.harmless.Parts(fields.InTimes)), t.unequal)
+	counters := partsOf(t.changing(j.choose(maxSingles, (*field).mayCountAttempts, (*field).rank)))
+	doubt(len(counters) > 0, "counted_retries", "if a consumer sends messages again and counts that in %s, its retries are lost; then add the counter to the id, %s",
+		fields.Some(counters), notice.OnlyIfKept)
 	doubt(t.repeats == 0, "no_duplicates", "none of the %d records that were read repeats an id, so nothing shows that a message keeps it when it is sent again; "+
 		"to count in the whole topic, run audit with --by and this identity", len(j.Rows))
 	doubt(j.isCompacted(), "compacted", "compaction may have removed updates that have the same %s; enforce would lose such updates", id)
@@ -140,7 +143,8 @@ func (j *judge) doubts(t *trial) []Remark {
 	case t.withContent:
 		doubt(true, "shared", "some messages share their %s with another; +content keeps them apart, but also stores a repeat that differs", id)
 	case t.marks != nil:
-		doubt(true, "marks", "messages with one %s differ in %s, as if sent again on purpose; make such a counter part of the id, %s", id, fields.Some(partsOf(t.marks)), notice.OnlyIfKept)
+		doubt(true, "marks", "messages with one %s differ in %s, as if sent again on purpose; keep such a counter in the id, %s: "+
+			"with a sender's or a mesh's count of its own attempts, duplicates are stored", id, fields.Some(partsOf(t.marks)), notice.OnlyIfKept)
 	case t.second != nil:
 		doubt(true, "meaning", "if two messages can have the same %s and the same %s, the second is lost", id, fields.Short(t.second.Part))
 	default:

@@ -106,10 +106,19 @@ func (j *judge) stableBeside(aside []*field) []*trial {
 // isTooCoarse reports whether an id's repeats differ in what is rather their id, as the payments of one order or customer do.
 func (t *trial) isTooCoarse(aside []*field, rivals []*trial) bool {
 	changing := t.changing(aside)
+	hasMessageID := slices.ContainsFunc(changing, func(f *field) bool { return f.role.namesMessage() })
 	return slices.ContainsFunc(changing, func(f *field) bool {
 		isKept := slices.ContainsFunc(rivals, func(rival *trial) bool { return rival.id == f })
-		isOfThing := t.id.role == roleThing && len(changing) > 1 && (f.role == roleNamed || f.role == roleID) && !f.isInEnvelope()
-		return isKept && f.rank() >= t.id.rank() || isOfThing
+		switch {
+		case isKept && f.rank() >= t.id.rank():
+			return true
+		case len(changing) == 1:
+			return false
+		case t.id.role == roleThing:
+			return f.role == roleDeclared || (f.role == roleNamed || f.role == roleID) && !f.isInEnvelope()
+		}
+		// Beside the message's own id, a ticket_id says what the message is about.
+		return hasMessageID && f.role == roleNamed && !f.isInEnvelope()
 	})
 }
 

@@ -2,6 +2,7 @@ package suggest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,6 +47,10 @@ func TestAnAttemptChangesMoreThanOneUUID(t *testing.T) {
 		"a mesh's counter, and its id": func(g *generator, payment string, attempt int) {
 			withHeaders(g.json(`{%s}`, payment), "x-request-id", g.uuid(), "x-envoy-attempt-count", fmt.Sprint(attempt))
 		},
+		"the sender's host, and its partition for replies": func(g *generator, payment string, attempt int) {
+			r := g.json(`{%s,"messageId":%q,"host":{"machineName":"shop-%d"}}`, payment, g.uuid(), attempt)
+			withHeaders(r, "kafka_replyPartition", fmt.Sprint(g.IntN(3)))
+		},
 		"a Snowflake id": func(g *generator, payment string, _ int) {
 			g.json(`{%s,"eventId":%d}`, payment, (g.now()-1288834974657)<<22|g.Int64N(1<<22))
 		},
@@ -62,6 +67,9 @@ func TestAnAttemptChangesMoreThanOneUUID(t *testing.T) {
 			b.produce(g.records)
 			a := b.advise(Options{})
 			b.expect(a, "rule=json:payment_id sure=false doubt=may_be_duplicates")
+			if warns := slices.Contains(facts(a), "doubt=counted_retries"); warns != strings.Contains(name, "counter") {
+				t.Errorf("the advice warns of a consumer's retries: %v", warns)
+			}
 			if text := a.Text(9); len(a.Warnings) > 0 || !strings.Contains(text, "100 records may be duplicates") || !strings.Contains(text, "events of their own") {
 				t.Error("want the count and the doubt, and no warning against the id")
 			}
@@ -102,6 +110,18 @@ func TestNotEachRandomPartBelongsToAnAttempt(t *testing.T) {
 		}},
 		"a customer's next payment": {"json:event_id", func(g *generator, customer string) {
 			g.json(`{"customer_id":%q,"event_id":%q,"payment_id":%q}`, customer, g.uuid(), g.uuid())
+		}},
+		"an order's next ticket": {"json:event_id", func(g *generator, order string) {
+			g.json(`{"order_id":%q,"event_id":%q,"ticket_id":%q}`, order, g.uuid(), g.uuid())
+		}},
+		"a customer's next request": {"header:idempotency-key", func(g *generator, customer string) {
+			withHeaders(g.json(`{"customer_id":%q}`, customer), "idempotency-key", g.uuid(), "correlation_id", g.uuid())
+		}},
+		"another page": {"json:event_id", func(g *generator, visit string) {
+			g.json(`{"visit_id":%q,"event_id":%q,"properties":{"title":"Shirt %d"}}`, visit, g.uuid(), len(g.records)%7)
+		}},
+		"another parcel": {"json:event_id", func(g *generator, order string) {
+			withHeaders(g.json(`{"order_id":%q,"event_id":%q}`, order, g.uuid()), "subject", fmt.Sprint("parcel-", len(g.records)))
 		}},
 		"an id that the attempts keep": {"json:payment_id", func(g *generator, order string) {
 			payment := g.uuid()
