@@ -42,7 +42,10 @@ func (c *Common) Records() int { return c.records }
 func (c *Common) Parts() []string {
 	all := slices.AppendSeq([]string{}, maps.Keys(c.parts))
 	all = slices.DeleteFunc(all, func(part string) bool { return c.parts[part] < min(2, c.records) || 4*c.parts[part] < c.records })
-	all = slices.DeleteFunc(all, func(part string) bool { return nameOf(part, func(string) bool { return true }) != part })
+	all = slices.DeleteFunc(all, func(part string) bool {
+		isCommon := func(path string) bool { return !isOfABusyUser(path, c.parts[part], c.records) }
+		return nameOf(part, isCommon) != part
+	})
 	slices.SortFunc(all, func(a, b string) int {
 		return cmp.Or(c.parts[b]-c.parts[a], strings.Count(a, ".")-strings.Count(b, "."), strings.Compare(a, b))
 	})

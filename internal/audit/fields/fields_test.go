@@ -140,3 +140,46 @@ func TestAnAddressIsNoCommonPart(t *testing.T) {
 		t.Errorf("the records have %s", got)
 	}
 }
+
+func TestABusyAccountIsNoCommonPart(t *testing.T) {
+	var common Common
+	for n := range 30 {
+		parts, _ := new(identity.Reader).Candidates(t.Context(), recordOf(fmt.Sprintf(`{"sha256":1,"by":{"DE8937%d":1}}`, n%3)))
+		common.Add(parts)
+	}
+	if got := Some(common.Parts()); got != "json:sha256" {
+		t.Errorf("the records have %s", got)
+	}
+}
+
+// A value for compare= is whole, or there is none.
+func TestSteadyByACensus(t *testing.T) {
+	const (
+		withNull    = `{"id":1,"row":{"before":null,"sum":5,"sent_at":"2026-01-01T10:00:0%dZ"}}`
+		withDueDate = `{"id":1,"sum":5,"dates":{"due_at":"2026-02-01T10:00:00Z","sent_at":"2026-01-01T10:00:0%dZ"}}`
+	)
+	for _, c := range []struct {
+		format  string
+		counted byte
+		want    string
+	}{
+		{withNull, minCommon, "json:row.sum+json:row.before"},
+		{withDueDate, minCommon, "json:sum+json:dates.due_at"},
+		{withDueDate, 1, ""},
+	} {
+		table := Table{Census: new(Census)}
+		for id := range c.counted {
+			table.Census.Add([]byte{id}, outlineOf(t, fmt.Sprintf(c.format, 0)))
+		}
+		for second := range 2 {
+			r := recordOf(fmt.Sprintf(c.format, second))
+			parts, omitted, _ := new(identity.Reader).List(t.Context(), r, identity.ForIDs)
+			table.Add(r, parts, omitted...)
+		}
+		found := make(Differences)
+		table.Compare(&table.Rows[0], &table.Rows[1], found)
+		if got, err := table.Steady([]string{"json:id"}, found); got != c.want {
+			t.Errorf("%+v: got %q, %v", c, got, err)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package fields
 import (
 	"iter"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -78,6 +79,10 @@ const (
 // ofAUser matches addresses, numbers and ids. They are never common, although neighbouring messages may all have one.
 var ofAUser = regexp.MustCompile(`.@|\\x|\d.*\d|[-:]\d`)
 
+// isOfABusyUser judges a name that some of all records have. A busy customer's number is in many records, but a field such
+// as sha256 is in most.
+func isOfABusyUser(name string, some, all int) bool { return 2*some < all && ofAUser.MatchString(name) }
+
 // IsFull reports whether Add needs no more messages.
 func (c *Census) IsFull() bool { return len(c.messages) == censusMessages }
 
@@ -91,8 +96,12 @@ func (c *Census) Add(id []byte, o Outline) {
 	}
 	c.messages[xxhash.Sum64(id)] = true
 	counted := make(map[uint32]bool)
+	parts := slices.Clone(o.empty)
 	for _, p := range o.pieces {
-		for path, name := range steps(p.part.Value()) {
+		parts = append(parts, p.part)
+	}
+	for _, part := range parts {
+		for path, name := range steps(part.Value()) {
 			if ofAUser.MatchString(name) {
 				break
 			}
@@ -140,8 +149,7 @@ func (t *Table) isCommon(path string) bool {
 		t.common = make(map[string]bool)
 		add := func(part string, rows int) {
 			for path, name := range steps(part) {
-				// A busy customer's number is in many records, but a field such as sha256 is in most.
-				if t.areFew(rows) || 2*rows < len(t.Rows) && ofAUser.MatchString(name) {
+				if t.areFew(rows) || isOfABusyUser(name, rows, len(t.Rows)) {
 					break
 				}
 				t.common[path] = true

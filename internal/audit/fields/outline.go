@@ -18,6 +18,7 @@ import (
 // Outline is a record with digests instead of its content.
 type Outline struct {
 	pieces []piece
+	empty  []unique.Handle[string] // the fields without a value, such as null
 	value  uint64
 	// hasRest says that its pieces don't cover its value.
 	hasRest bool
@@ -63,7 +64,13 @@ func OutlineOf(ctx context.Context, reader *identity.Reader, r *identity.Record)
 		add(p.Part, value, alone.noiseOf(c, text))
 		o.hasRest = !isField(p.Part)
 	}
-	o.hasRest = o.hasRest || slices.ContainsFunc(omitted, func(o identity.Omission) bool { return !o.IsEmpty })
+	for _, omission := range omitted {
+		if omission.IsEmpty {
+			o.empty = append(o.empty, unique.Make(omission.Part))
+		} else {
+			o.hasRest = true
+		}
+	}
 	return o, err
 }
 

@@ -21,7 +21,13 @@ func (t *Table) Steady(id []string, differing Differences) (string, error) {
 	for _, c := range t.Columns {
 		switch {
 		case c.Kind == identity.KindHeader, c.Kind == identity.KindCloudEvents, c.IsContainer():
-		case t.differs(c, differing), c.IsTrace():
+		case c.IsTrace():
+			changing = append(changing, c.Part)
+		case t.differs(c, differing):
+			// Only its parent is known to differ, so this time may be a due date beside the one that changes.
+			if name := t.NameOf(c.Part); name != c.Part && !t.IsRare(c) {
+				return "", cantNameAll(name)
+			}
 			changing = append(changing, c.Part)
 		case !slices.Contains(id, c.Part):
 			steady = append(steady, c.Part)
