@@ -106,5 +106,5 @@ func LooksLikeCounter(header string) bool {
 }
 
 // IfMarksWereCopied is the advice about new deliveries that were found in a topic.
-const IfMarksWereCopied = "a rule stores them, as a retry topic needs; in any other topic they may be duplicates, " +
-	"so don't let its producer copy the headers of its input (docs/reference/rules.md#new-deliveries)"
+const IfMarksWereCopied = "a rule stores them, which is right if they were sent again on purpose; if not, they are duplicates, " +
+	"and their producer must not copy the headers of its input (docs/reference/rules.md#new-deliveries)"

@@ -25,7 +25,7 @@ func (s *status) advise(one *sign) {
 	}
 	if one.isPast {
 		if one.level == notice.MayBeLost {
-			one.remedy = "if they were messages of their own, put them back or send them again (" + notice.SkippedGuide + ")"
+			one.remedy = "if they were messages of their own, and nobody has sent them again, put them back or send them with a new id (" + notice.SkippedGuide + ")"
 		}
 		return
 	}
@@ -84,7 +84,7 @@ func (s *status) advise(one *sign) {
 const (
 	// The page has the whole command under the rule, where it can be copied.
 	decideAdvice  = "run the command under Rules below, which says how to put each back or dismiss it. " + wrongIDAdvice
-	lostAdvice    = "they are lost: add dead-letter=TOPIC to keep further ones (" + notice.SkippedGuide + ")"
+	lostAdvice    = "they are lost: add dead-letter=TOPIC to keep further ones, and give each message its own id (" + notice.SkippedGuide + ")"
 	wrongIDAdvice = "If the rule has the wrong id, more is missing: correct it, and restore with --by (" + notice.SkippedGuide + ")"
 )
 
