@@ -154,7 +154,7 @@ func (s *Suggestion) write(b *strings.Builder, records int) {
 		fmt.Fprintf(b, "they differ from their originals in: %s\n", fields.Some(s.RepeatsDifferIn))
 	}
 	if s.Compare != "" && len(s.RepeatsDifferIn) > 0 {
-		b.WriteString("with compare=, they don't count as conflicts; a message that differs in one of these parts does\n")
+		b.WriteString("with compare=, they don't count as conflicts; only a message that differs in a part that compare= names does\n")
 	}
 	if s.Sure {
 		b.WriteString("each of them equals its original, byte for byte\n")

@@ -3,6 +3,7 @@ package suggest
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -83,11 +84,15 @@ func (j *judge) addCompare(s *Suggestion, t *trial) {
 	}
 	isUntriedTime := func(f *field) bool { return t.repeats == 0 && f.role == roleTime && f.Kind != identity.KindHeader }
 	times := partsOf(j.choose(maxSingles, isUntriedTime, (*field).rank))
-	if !t.harmless.InContent() && len(times) == 0 {
+	changing := maps.Clone(t.harmless)
+	for _, f := range t.renewed {
+		changing[f.Part] = fields.InTimes
+	}
+	if !changing.InContent() && len(times) == 0 {
 		s.Compare = fields.Content
 		return
 	}
-	steady, err := j.Steady(t.parts(), t.harmless)
+	steady, err := j.Steady(t.parts(), changing)
 	if err == nil && steady == "" {
 		err = errors.New("no field beside the id stays the same")
 	}

@@ -63,5 +63,5 @@ func (f *field) mayCountAttempts() bool {
 // mayBeMark reports whether a field may count how often a framework has sent a message again on purpose.
 func (f *field) mayBeMark() bool {
 	countsFromStart := f.shape == fields.Integer && f.Min <= 1 && f.Max <= maxKinds && f.distinct > 1
-	return countsFromStart && (f.isInEnvelope() || f.mayCountAttempts())
+	return countsFromStart && (f.isInEnvelope() || f.mayCountAttempts()) && !f.mayBeOfAttempt()
 }

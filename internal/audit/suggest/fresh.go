@@ -42,7 +42,7 @@ func (j *judge) tryFresh() {
 	}
 	// With so much left aside, only a shared id is a sign.
 	aside := j.choose(maxSingles, (*field).mayBeOfAttempt, (*field).rank)
-	if !slices.ContainsFunc(aside, (*field).mayBeFresh) || j.tryBeside(aside) {
+	if !slices.ContainsFunc(aside, (*field).mayBeFresh) || j.tryBeside(aside) || j.tryAsRetried(aside) {
 		return
 	}
 	if counters := j.choose(maxSingles, (*field).mayCountAttempts, (*field).rank); len(counters) > 0 {
@@ -120,18 +120,6 @@ func (t *trial) isTooCoarse(aside []*field, rivals []*trial) bool {
 		// Beside the message's own id, a ticket_id says what the message is about.
 		return hasMessageID && f.role == roleNamed && !f.isInEnvelope()
 	})
-}
-
-// withMarks adds the counters to an id that tell its conflicts from their originals, while its repeats keep them.
-func (j *judge) withMarks(t *trial) *trial {
-	differs := func(f *field) bool { return f.mayBeMark() && t.differences[f.Part] == fields.InMore }
-	for _, mark := range j.choose(maxMarks, differs, func(f *field) role { return role(number(f.mayCountAttempts())) }) {
-		wider := j.try(&trial{id: t.id, marks: append(slices.Clone(t.marks), mark)})
-		if wider.conflicts < t.conflicts && wider.repeats >= t.repeats && wider.covered == t.covered && wider.canBeWritten() {
-			t = wider
-		}
-	}
-	return t
 }
 
 // mayBeStable asks less of an id than trySingles does. Otherwise the advice would be the fresh field alone, under which an

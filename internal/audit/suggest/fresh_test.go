@@ -47,9 +47,12 @@ func TestAnAttemptChangesMoreThanOneUUID(t *testing.T) {
 		"a mesh's counter, and its id": func(g *generator, payment string, attempt int) {
 			withHeaders(g.json(`{%s}`, payment), "x-request-id", g.uuid(), "x-envoy-attempt-count", fmt.Sprint(attempt))
 		},
-		"the sender's host, and its partition for replies": func(g *generator, payment string, attempt int) {
+		"the sender's host, and its caller's": func(g *generator, payment string, attempt int) {
 			r := g.json(`{%s,"messageId":%q,"host":{"machineName":"shop-%d"}}`, payment, g.uuid(), attempt)
-			withHeaders(r, "kafka_replyPartition", fmt.Sprint(g.IntN(3)))
+			withHeaders(r, "x-forwarded-for", fmt.Sprint("10.0.0.", g.IntN(3)))
+		},
+		"a mesh's counter, which a caller's repeat keeps": func(g *generator, payment string, attempt int) {
+			withHeaders(g.json(`{%s}`, payment), "correlation_id", g.uuid(), "x-envoy-attempt-count", fmt.Sprint(1+g.IntN(attempt)))
 		},
 		"a Snowflake id": func(g *generator, payment string, _ int) {
 			g.json(`{%s,"eventId":%d}`, payment, (g.now()-1288834974657)<<22|g.Int64N(1<<22))
@@ -95,6 +98,23 @@ func TestTasksWithRepeatsAndMarks(t *testing.T) {
 	}
 	b.produce(g.records)
 	b.expect(b.advise(Options{}), "rule=json:headers.id+json:headers.retries+json:headers.nesting doubt=marks warning=json:headers.id")
+}
+
+func TestJobsWithRetriesAndNoRepeat(t *testing.T) {
+	g, b := newGenerator(), newBroker(t, "delete")
+	g.messages(300, func(int) func() {
+		job, retries := g.uuid(), 0
+		return func() {
+			g.json(`{"job_id":%q,"retries":%d,"sum":5,"tag":%q}`, job, retries, g.uuid())
+			retries++
+		}
+	})
+	b.produce(g.records)
+	a := b.advise(Options{})
+	b.expect(a, "rule=json:job_id+json:retries doubt=marks warning=json:job_id")
+	if !strings.Contains(a.Text(0), " compare=json:sum ") {
+		t.Error("want a compare= without the tag")
+	}
 }
 
 func TestNotEachRandomPartBelongsToAnAttempt(t *testing.T) {

@@ -26,6 +26,7 @@ type trial struct {
 	example     Example            // the first conflict
 	differences fields.Differences // of repeats and conflicts
 	harmless    fields.Differences // of repeats
+	renewed     []*field           // what retries have changed, so that a repeat may change it, too
 }
 
 // sampleID is an id within a sample.

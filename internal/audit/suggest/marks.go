@@ -1,0 +1,51 @@
+package suggest
+
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+)
+
+// This file finds marks: counters by which a consumer's retry differs from its original. An id without them loses the retries.
+
+// withMarks adds the counters to an id that tell its conflicts from their originals, while its repeats keep them.
+func (j *judge) withMarks(t *trial) *trial {
+	differs := func(f *field) bool {
+		return f.mayBeMark() && t.differences[f.Part] == fields.InMore && !j.isSendersCounter(f, t)
+	}
+	for _, mark := range j.choose(maxMarks, differs, func(f *field) role { return role(number(f.mayCountAttempts())) }) {
+		wider := j.try(&trial{id: t.id, marks: append(slices.Clone(t.marks), mark)})
+		if wider.conflicts < t.conflicts && wider.repeats >= t.repeats && wider.covered == t.covered && wider.canBeWritten() {
+			t = wider
+		}
+	}
+	return t
+}
+
+// isSendersCounter reports whether a counter is rather that of a mesh, or of an outbox's relay. These count attempts from 1,
+// in a header or beside a new id of the message. A consumer counts retries from 0.
+func (j *judge) isSendersCounter(counter *field, t *trial) bool {
+	hasNewID := slices.ContainsFunc(j.all, func(f field) bool { return f.role.namesMessage() && t.differences[f.Part] != fields.Equal })
+	return counter.mayCountAttempts() && counter.Min == 1 && (counter.Kind == identity.KindHeader || hasNewID)
+}
+
+// tryAsRetried reports whether an id is shared only by jobs and their retries, which have a new random field. With its marks,
+// that id becomes the suggestion. The random field would stop no duplicate.
+func (j *judge) tryAsRetried(aside []*field) bool {
+	j.Ignored = j.withTwins(aside)
+	defer func() { j.Ignored = nil }()
+	for _, before := range j.conflicting {
+		renewed := slices.DeleteFunc(slices.Clone(aside), func(f *field) bool { return before.differences[f.Part] == fields.Equal })
+		if before.id.role < roleNamed || !slices.ContainsFunc(renewed, (*field).mayBeFresh) {
+			continue
+		}
+		t := j.withMarks(j.try(&trial{id: before.id}))
+		if slices.ContainsFunc(t.marks, (*field).mayCountAttempts) && t.unequal == 0 && j.mayBeStable(t) {
+			t.renewed = renewed
+			j.putFirst(t)
+			return true
+		}
+	}
+	return false
+}
