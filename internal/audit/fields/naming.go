@@ -79,8 +79,8 @@ const (
 // ofAUser matches addresses, numbers and ids. They are never common, although neighbouring messages may all have one.
 var ofAUser = regexp.MustCompile(`.@|\\x|\d.*\d|[-:]\d`)
 
-// isOfABusyUser judges a name that some of all records have. A busy customer's number is in many records, but a field such
-// as sha256 is in most.
+// isOfABusyUser reports whether a name with digits is rather the key of a map. A busy customer's number is in many records,
+// but a field such as sha256 is in most.
 func isOfABusyUser(name string, some, all int) bool { return 2*some < all && ofAUser.MatchString(name) }
 
 // IsFull reports whether Add needs no more messages.

@@ -12,8 +12,8 @@ import (
 // right id seems to repeat with other content. Two equal events with ids of their own look exactly the same. So the advice
 // names both candidates, and enforces neither.
 
-// How many fields are tried as the only fresh one, and as marks.
-const maxFresh, maxMarks = 4, 4
+// maxFresh is how many fields are tried as the only fresh one.
+const maxFresh = 4
 
 // freshField is a random field in which some records differ, while their message seems to be the same.
 type freshField struct {
@@ -73,10 +73,13 @@ func (j *judge) withTwins(all []*field) (columns []*fields.Column) {
 	return columns
 }
 
-// changing returns those of some fields in which the repeats differ from their originals.
-func (t *trial) changing(among []*field) []*field {
-	return slices.DeleteFunc(slices.Clone(among), func(f *field) bool { return t.harmless[f.Part] == fields.Equal })
+// differing returns those of some fields that are among the differences.
+func differing(among []*field, found fields.Differences) []*field {
+	return slices.DeleteFunc(slices.Clone(among), func(f *field) bool { return found[f.Part] == fields.Equal })
 }
+
+// changing returns those of some fields in which the repeats differ from their originals.
+func (t *trial) changing(among []*field) []*field { return differing(among, t.harmless) }
 
 // stableBeside judges the sample again, as if some fields were traces. It returns the ids that then have repeats with a new
 // random field.

@@ -9,6 +9,9 @@ import (
 
 // This file finds marks: counters by which a consumer's retry differs from its original. An id without them loses the retries.
 
+// maxMarks is how many fields are tried as marks.
+const maxMarks = 4
+
 // withMarks adds the counters to an id that tell its conflicts from their originals, while its repeats keep them.
 func (j *judge) withMarks(t *trial) *trial {
 	differs := func(f *field) bool {
@@ -36,7 +39,7 @@ func (j *judge) tryAsRetried(aside []*field) bool {
 	j.Ignored = j.withTwins(aside)
 	defer func() { j.Ignored = nil }()
 	for _, before := range j.conflicting {
-		renewed := slices.DeleteFunc(slices.Clone(aside), func(f *field) bool { return before.differences[f.Part] == fields.Equal })
+		renewed := differing(aside, before.differences)
 		if before.id.role < roleNamed || !slices.ContainsFunc(renewed, (*field).mayBeFresh) {
 			continue
 		}
