@@ -60,7 +60,7 @@ type Config struct {
 	Credentials *credentials.File
 
 	// AdminRequests are further api keys that clients may use if Oncegate logs in to the brokers. Clients
-	// may always produce, consume and ask for metadata.
+	// may always produce, consume, and ask for metadata and settings.
 	AdminRequests []int16
 
 	CacheBytes int64 // memory for idle producers

@@ -20,6 +20,7 @@ const (
 	NotEnoughReplicasAfterAppend = int16(sarama.ErrNotEnoughReplicasAfterAppend)
 	InvalidRequiredAcks          = int16(sarama.ErrInvalidRequiredAcks)
 	TopicAuthorizationFailed     = int16(sarama.ErrTopicAuthorizationFailed)
+	GroupAuthorizationFailed     = int16(sarama.ErrGroupAuthorizationFailed)
 	ClusterAuthorizationFailed   = int16(sarama.ErrClusterAuthorizationFailed)
 	InvalidTimestamp             = int16(sarama.ErrInvalidTimestamp)
 	UnsupportedSASLMechanism     = int16(sarama.ErrUnsupportedSASLMechanism)

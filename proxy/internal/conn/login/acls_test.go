@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/upstream"
@@ -37,12 +38,13 @@ func offers(c *Client, key kmsg.Key) bool {
 	return false
 }
 
-// Clients can't use all of Oncegate's rights: they may produce, consume and ask for metadata.
+// Clients can't use all of Oncegate's rights: they may produce, consume, and ask for metadata and settings. Other requests
+// are offered all the same, so that they are sent, and the log can name the remedy.
 func TestClientsDoNotAdminister(t *testing.T) {
 	t.Parallel()
 	r := ownRig(t)
 	c := r.Dial(t)
-	Expect(t, "CreateTopics is offered", offers(c, kmsg.CreateTopics), false)
+	Expect(t, "CreateTopics is offered", offers(c, kmsg.CreateTopics), true)
 	Expect(t, "Fetch is offered", offers(c, kmsg.Fetch), true)
 	created := c.Ask(CreateTopic("new")).(*kmsg.CreateTopicsResponse).Topics
 	Expect(t, "topics", len(created), 1)
@@ -56,6 +58,11 @@ func TestClientsDoNotAdminister(t *testing.T) {
 	Expect(t, "produce", c.Produce(ProduceRequest(9, -1, Batch{PID: c.ProducerID(), Count: 1})), []Answer{{0, 0, 0}})
 	r.Logged(t, "add CreateTopics to LISTEN_ADMIN_REQUESTS")
 
+	groups := kmsg.NewPtrDescribeGroupsRequest()
+	groups.Groups = []string{"shop"}
+	Expect(t, "describing a group", c.Ask(groups).(*kmsg.DescribeGroupsResponse).Groups[0].ErrorCode, 30)
+	r.Logged(t, "add DescribeGroups to LISTEN_ADMIN_REQUESTS")
+
 	scram := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	c.Send(scram)
 	c.MustBeClosed()
@@ -67,8 +74,53 @@ func TestNamedRequestsAreAllowed(t *testing.T) {
 	t.Parallel()
 	c := ownRig(t, func(c *proxy.Config) { c.AdminRequests = []int16{int16(kmsg.CreateTopics)} }).Dial(t)
 	Expect(t, "CreateTopics is offered", offers(c, kmsg.CreateTopics), true)
-	Expect(t, "DeleteTopics is offered", offers(c, kmsg.DeleteTopics), false)
 	Expect(t, "creating a topic", c.Ask(CreateTopic("new")).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, 0)
+	remove := kmsg.NewPtrDeleteTopicsRequest()
+	remove.Version, remove.TopicNames = 3, []string{"new"}
+	Expect(t, "deleting it", c.Ask(remove).(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode, 29)
+}
+
+// Frameworks read the settings of topics and brokers at their start.
+func TestClientsReadSettings(t *testing.T) {
+	t.Parallel()
+	c := ownRig(t).Dial(t)
+	Expect(t, "DescribeConfigs is offered", offers(c, kmsg.DescribeConfigs), true)
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Version = 2
+	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: Topic}}
+	got := c.Ask(req).(*kmsg.DescribeConfigsResponse).Resources[0]
+	Expect(t, "the error", got.ErrorCode, 0)
+	Expect(t, "there are settings", len(got.Configs) > 0, true)
+}
+
+// Each request that Oncegate knows is offered. If it is forbidden, it never reaches the broker, and the log names the remedy.
+func TestEachForbiddenRequestNamesItsRemedy(t *testing.T) {
+	t.Parallel()
+	const future = kmsg.Key(999)
+	r := ownRig(t)
+	offered := []any{future, 0}
+	var forbidden []kmsg.Key
+	for _, k := range wire.Protocol() {
+		offered = append(offered, kmsg.Key(k.Key), int(k.Max))
+		if !wire.ForClients(k.Key) {
+			forbidden = append(forbidden, kmsg.Key(k.Key))
+			r.Broker.ControlKey(k.Key, func(kmsg.Request) (kmsg.Response, error, bool) {
+				t.Errorf("%s has reached the broker", k.Name)
+				return nil, nil, false
+			})
+		}
+	}
+	Offer(r.Broker, offered...)
+	Expect(t, "an unknown request is offered", offers(r.Dial(t), future), false)
+	for _, key := range forbidden {
+		c := r.Dial(t)
+		Expect(t, key.Name()+" is offered", offers(c, key), true)
+		req := key.Request()
+		req.SetVersion(req.MaxVersion())
+		c.Send(req)
+		r.Logged(t, "add "+key.Name()+" to LISTEN_ADMIN_REQUESTS")
+		c.Conn.Close()
+	}
 }
 
 // If Oncegate has no credentials, it has no rights that clients could misuse.
