@@ -40,8 +40,7 @@ func highest(key int16) (version int16, ok bool) {
 //
 // If nothing has to change, it returns the frame itself. If the upstream doesn't know the
 // version of the request, its response has format 0 and the error UNSUPPORTED_VERSION
-// (KIP-511). If only the codec doesn't know it, IntersectApiVersions returns the same
-// error, so that the client asks again with a version that both know.
+// (KIP-511).
 func IntersectApiVersions(version int16, frame []byte) ([]byte, error) {
 	if len(frame) < 6 {
 		return nil, ErrTruncated
@@ -49,8 +48,6 @@ func IntersectApiVersions(version int16, frame []byte) ([]byte, error) {
 	correlationID := int32(binary.BigEndian.Uint32(frame))
 	if int16(binary.BigEndian.Uint16(frame[4:])) == UnsupportedVersion {
 		version = 0
-	} else if !known(int16(kmsg.ApiVersions), version) {
-		return AppendResponse(nil, correlationID, unsupportedApiVersions()), nil
 	}
 	decoded, err := DecodeResponse(int16(kmsg.ApiVersions), version, frame)
 	if err != nil {
@@ -63,14 +60,26 @@ func IntersectApiVersions(version int16, frame []byte) ([]byte, error) {
 	return AppendResponse(make([]byte, 0, len(frame)), correlationID, r), nil
 }
 
-// unsupportedApiVersions returns the response to an unknown version of ApiVersions. Like a
-// broker's response, it lists only the versions of this one API.
-func unsupportedApiVersions() *kmsg.ApiVersionsResponse {
+// IsUnknownApiVersions reports whether a request is ApiVersions in a version that the codec doesn't know. It must get
+// [UnsupportedApiVersions], and must not be forwarded. The broker might know the version, and takes only one successful
+// ApiVersions before a login. It would close the connection at the client's second attempt.
+func IsUnknownApiVersions(h *RequestHeader) bool {
+	return h.Key == int16(kmsg.ApiVersions) && !known(h.Key, h.Version)
+}
+
+// UnsupportedApiVersions returns the response to an unknown version of ApiVersions. Like a broker's response, it lists only the
+// versions of this one API. offered is what the broker has last offered, or nil. It spares the client a second refusal.
+func UnsupportedApiVersions(offered []kmsg.ApiVersionsResponseApiKey) *kmsg.ApiVersionsResponse {
 	r := kmsg.NewPtrApiVersionsResponse()
 	r.ErrorCode = UnsupportedVersion
 	self := kmsg.NewApiVersionsResponseApiKey()
 	self.ApiKey = int16(kmsg.ApiVersions)
 	self.MaxVersion = apis[kmsg.ApiVersions].max
+	for _, k := range offered {
+		if k.ApiKey == self.ApiKey {
+			self.MaxVersion = min(self.MaxVersion, k.MaxVersion)
+		}
+	}
 	r.ApiKeys = append(r.ApiKeys, self)
 	return r
 }

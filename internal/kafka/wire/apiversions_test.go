@@ -121,15 +121,14 @@ func TestApiVersionsFallback(t *testing.T) {
 	}
 }
 
-// If only the upstream knows a version, the client gets the answer of a broker that
+// If the codec doesn't know a version, the client gets the answer of a broker that
 // doesn't know it. So the client falls back to a version that the codec can read.
 func TestApiVersionsUnknownToTheCodec(t *testing.T) {
 	for _, version := range []int16{apis[kmsg.ApiVersions].max + 1, 1<<15 - 1, -1} {
-		frame := []byte{0, 0, 0, 9, 0, 0, 0xff, 0xff, 0xff} // nothing that could be read
-		out, err := IntersectApiVersions(version, frame)
-		if err != nil {
-			t.Fatal(err)
+		if !IsUnknownApiVersions(&RequestHeader{Key: 18, Version: version}) {
+			t.Errorf("v%d is known", version)
 		}
+		out := AppendResponse(nil, 9, UnsupportedApiVersions(offering(0, 18, 0, 99).ApiKeys))
 		decoded, err := DecodeResponse(int16(kmsg.ApiVersions), 0, out)
 		if err != nil {
 			t.Fatal(err)
@@ -139,6 +138,9 @@ func TestApiVersionsUnknownToTheCodec(t *testing.T) {
 		if id != 9 || r.ErrorCode != 35 || len(r.ApiKeys) != 1 || r.ApiKeys[0].ApiKey != 18 || r.ApiKeys[0].MinVersion != 0 || r.ApiKeys[0].MaxVersion != apis[kmsg.ApiVersions].max {
 			t.Errorf("v%d: correlation id %d, %+v", version, id, r)
 		}
+	}
+	if got := UnsupportedApiVersions(offering(0, 18, 0, 3).ApiKeys).ApiKeys[0].MaxVersion; got != 3 {
+		t.Errorf("before a broker that knows v3, the client is told to use v%d", got)
 	}
 	if _, err := IntersectApiVersions(3, []byte{0, 0, 0, 9, 0}); err == nil {
 		t.Error("a response of 5 bytes is read")

@@ -149,6 +149,11 @@ func (r *requestReader) route(request []byte, c *frame.Chunk, cost int64) error 
 		r.respond(&h, wire.WeAreOncegate())
 		return nil
 	}
+	if wire.IsUnknownApiVersions(&h) {
+		r.s.memory.Release(cost)
+		r.respond(&h, wire.UnsupportedApiVersions(r.s.client.Endpoint.Offered()))
+		return nil
+	}
 	r.setName(h.ClientID)
 	forward, response, err := r.login.Handle(&h, request)
 	if !forward {
