@@ -29,11 +29,6 @@ var ErrTooLarge = errors.New("the batch is too large to be read")
 
 var errInflated = fmt.Errorf("%w: its records take more than %d MiB", ErrTooLarge, maxInflated>>20)
 
-// inflate decompresses the records of a batch that is to be joined with others.
-func inflate(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
-	return inflateUpTo(nil, src, codec, mediumBytes)
-}
-
 // inflateUpTo decompresses records. It returns errInflated if they take more than limit bytes.
 // into is nil, or a buffer that holds so many. franz-go has a decoder for this, but its size limit can't
 // be changed.
@@ -72,10 +67,15 @@ func readAll(into []byte, r io.Reader, limit int) (out []byte, err error) {
 	return out, err
 }
 
+// maxZstdWindow is the largest window that a zstd frame can declare. The highest levels declare up to 128 MiB, however small
+// the batch is. A window costs inflateZstd no memory, since the output serves as the window, and only the output is limited.
+const maxZstdWindow = 1<<41 + 7<<38
+
 // A new decoder costs much more than a small batch does.
 var (
 	zstdDecoders = sync.Pool{New: func() any {
-		r, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxMemory(maxInflated), zstd.WithDecodeAllCapLimit(true))
+		r, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecodeAllCapLimit(true),
+			zstd.WithDecoderMaxWindow(maxZstdWindow), zstd.WithDecoderMaxMemory(maxZstdWindow)) // the second also limits the window
 		return r // the options are valid
 	}}
 	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}

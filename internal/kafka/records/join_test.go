@@ -2,6 +2,7 @@ package records
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -26,9 +27,9 @@ func TestJoin(t *testing.T) {
 		return kmsg.Record{Value: []byte(value), TimestampDelta64: delta, Headers: []kmsg.Header{{Key: "id", Value: []byte(value)}}}
 	}
 	const now = 1_800_000_000_000
-	got, err := Join(nil, [][]byte{batchAt(now, record("a", 0), record("b", 5)), batchAt(-1, record("c", 0)), batchAt(now+900, record("d", 0))})
-	if want := batchAt(now, record("a", 0), record("b", 5), record("c", -1-now), record("d", 900)); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("got %x and %v, want %x", got, err, want)
+	got, _ := Join(nil, [][]byte{batchAt(now, record("a", 0), record("b", 5)), batchAt(-1, record("c", 0)), batchAt(now+900, record("d", 0))})
+	if want := batchAt(now, record("a", 0), record("b", 5), record("c", -1-now), record("d", 900)); !bytes.Equal(got, want) {
+		t.Errorf("got %x, want %x", got, want)
 	}
 }
 
@@ -48,7 +49,7 @@ func TestJoinRefusesDamage(t *testing.T) {
 		if _, problem := wire.PeekBatch(bad); problem != wire.BatchOK {
 			t.Fatalf("%s: the header is %v", name, problem)
 		}
-		if _, err := Join(nil, [][]byte{batchAt(0, kmsg.Record{}), bad}); err == nil {
+		if got, fewer := Join(nil, [][]byte{batchAt(0, kmsg.Record{}), bad}); got != nil || fewer != 1 {
 			t.Errorf("%s is joined", name)
 		}
 	}
@@ -57,8 +58,25 @@ func TestJoinRefusesDamage(t *testing.T) {
 func TestJoinedBatchFitsIntoARequest(t *testing.T) {
 	t.Parallel()
 	half := batchAt(0, kmsg.Record{Value: make([]byte, maxJoinedBatch/2)})
-	if got, err := Join(nil, [][]byte{half, half}); err == nil {
+	if got, fewer := Join(nil, [][]byte{half, half}); got != nil || fewer != 1 {
 		t.Errorf("the joined batch has %d bytes", len(got))
+	}
+}
+
+// A joined batch decompresses to no more than 1 MiB. What an earlier release has joined may have 4 MiB.
+func TestJoinedRecordsAreLimited(t *testing.T) {
+	t.Parallel()
+	for _, codec := range allCodecs[1:] {
+		parts := slices.Repeat([][]byte{encode(t, codec, 0, kmsgRecord(0, 0, nil, make([]byte, 100<<10)))}, 40)
+		if got, fewer := Join(nil, parts); got != nil || fewer != 9 {
+			t.Errorf("codec %d: 4000 KiB are joined into %d bytes, and %d parts are to be tried", codec, len(got), fewer)
+		}
+		if got, _ := Join(nil, parts[:9]); got == nil {
+			t.Errorf("codec %d: 900 KiB are not joined", codec)
+		}
+		if got, _ := JoinAgain(nil, parts); got == nil {
+			t.Errorf("codec %d: 4000 KiB are not joined again", codec)
+		}
 	}
 }
 

@@ -18,7 +18,7 @@ func IsKeyless(batch []byte) bool {
 		inflating <- struct{}{}
 		defer func() { <-inflating }()
 		var err error
-		if raw, err = inflate(raw, codec); err != nil {
+		if raw, err = inflateUpTo(nil, raw, codec, mediumBytes); err != nil {
 			return false
 		}
 	}

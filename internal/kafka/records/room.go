@@ -29,7 +29,7 @@ type largeBuffer [maxInflated + 1 + bytes.MinRead]byte
 
 const (
 	smallBytes  = 5 << 18 // a little more than clients put into a batch by default
-	mediumBytes = 5 << 20 // a little more than a joined batch
+	mediumBytes = 5 << 20 // a little more than releases up to 0.9 have joined into a batch
 )
 
 var rooms = [...]room{

@@ -40,8 +40,9 @@ func (r *scratch) release() {
 	scratches.Put(r)
 }
 
-// join returns one batch with the records of several parts, and the chunk that the caller must release.
-func join(parts []core.Part[*Part]) ([]byte, *frame.Chunk, error) {
+// join returns one batch with the records of several parts, and the chunk that the caller must release. If they can't be
+// joined, it returns only how many to try next.
+func join(parts []core.Part[*Part]) (joined []byte, room *frame.Chunk, fewer int) {
 	r := scratches.Get().(*scratch)
 	defer r.release()
 	size := 0
@@ -49,13 +50,17 @@ func join(parts []core.Part[*Part]) ([]byte, *frame.Chunk, error) {
 		r.batches = append(r.batches, parts[i].Of.Batch)
 		size += len(parts[i].Of.Batch)
 	}
-	room := frame.NewChunk(size + size/8)
-	joined, err := records.Join(room.Bytes(), r.batches)
-	if err != nil {
-		room.Release()
-		return nil, nil, err
+	room = frame.NewChunk(size + size/8)
+	if parts[0].Origin == core.Inherited {
+		joined, fewer = records.JoinAgain(room.Bytes(), r.batches)
+	} else {
+		joined, fewer = records.Join(room.Bytes(), r.batches)
 	}
-	return joined, room, nil
+	if joined == nil {
+		room.Release()
+		return nil, nil, fewer
+	}
+	return joined, room, 0
 }
 
 // maxRequestBytes limits the requests of Oncegate's own. Azure Event Hubs allows little more, and a broker closes the

@@ -123,15 +123,15 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	}
 	out := outgoing{writer: w, first: plan.Parts[0].Of, records: plan.Parts[0].Of.Batch, again: plan.Again, acks: plan.Acks}
 	if len(plan.Parts) > 1 {
-		var err error
-		out.records, out.joined, err = join(plan.Parts)
-		if err != nil && plan.Again { // they were joined before, so this is not expected
+		var fewer int
+		out.records, out.joined, fewer = join(plan.Parts)
+		if out.records == nil && plan.Again { // they were joined before, so this is not expected
 			s.fail(w, lost)
 			return false
 		}
-		// A part can't be decoded. Halving lets it go alone in the end, and the broker judges it.
-		if err != nil {
-			w.core.Halve(plan)
+		// A part that is too large, or can't be decoded, goes alone in the end. The broker judges it.
+		if out.records == nil {
+			w.core.Shorten(plan, fewer)
 			return true
 		}
 	}

@@ -125,8 +125,8 @@ func (j *job) begin() (needsTurns bool, err error) {
 	case j.usesAcks0() && j.w.LacksReplicas: // each attempt would cost a producer id
 		return false, ask.Refusal(wire.NotEnoughReplicas)
 	}
-	if kb.Raw, err = j.joinBytes(); err != nil { // the broker will say what is wrong with one of them
-		j.halve()
+	kb.Raw, j.limit = j.joinBytes()
+	if kb.Raw == nil { // they are too large together, or the broker will say what is wrong with one of them
 		return false, nil
 	}
 	kb.ReusesProducerID = j.cfg.reusesProducerID(kb)
@@ -172,8 +172,9 @@ func (j *job) joinable() int {
 	return len(parts)
 }
 
-// joinBytes returns one batch with the records of all parts. It is a copy, since it gets a stamp.
-func (j *job) joinBytes() ([]byte, error) {
+// joinBytes returns one batch with the records of all parts. It is a copy, since it gets a stamp. If they can't be
+// joined, it returns only how many to try next.
+func (j *job) joinBytes() (joined []byte, fewer int) {
 	batches, size := make([][]byte, len(j.w.Parts)), 0
 	for n, part := range j.w.Parts {
 		batches[n] = part.Batch
@@ -181,7 +182,7 @@ func (j *job) joinBytes() ([]byte, error) {
 	}
 	if len(batches) == 1 {
 		j.room = frame.NewChunk(size)
-		return append(j.room.Bytes()[:0], batches[0]...), nil
+		return append(j.room.Bytes()[:0], batches[0]...), 0
 	}
 	j.room = frame.NewChunk(size + size/8)
 	return records.Join(j.room.Bytes(), batches)

@@ -197,8 +197,8 @@ func joinedBefore[T any](parts []Part[T]) (n int) {
 	return n
 }
 
-// Halve makes the parts of a plan go in smaller batches. The caller uses it if it can't join them.
-func (w *Writer[T, R]) Halve(plan Plan[T]) { halve(plan.Parts) }
+// Shorten leaves only the first n parts in the batch of a plan. The caller uses it if it can't join more, and plans again.
+func (w *Writer[T, R]) Shorten(plan Plan[T], n int) { plan.Parts[0].MaxParts = n }
 
 func halve[T any](parts []Part[T]) {
 	for i := range parts {
