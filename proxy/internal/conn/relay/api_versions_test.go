@@ -24,7 +24,9 @@ func TestUnknownApiVersionsIsNotForwarded(t *testing.T) {
 		}
 		x.Pass()
 	}))
-	c := NewRigBefore(t, broker, []string{addr}).Dial(t)
+	r := NewRigBefore(t, broker, []string{addr})
+	r.BrokerAddr = r.Addr().String() // only the bootstrap port leads through the tap
+	c := r.Dial(t)
 
 	hello.Version = newest + 1
 	id := c.Send(hello)
