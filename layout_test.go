@@ -20,7 +20,7 @@ const module = "github.com/oncegate/oncegate/"
 // allowed lists every package of the product, and which of our packages it may import, by their names.
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
-	"cmd/oncegate":                        "auditing certs check config credentials deadletter demo filling identity inbox inject journal kafkalog keyed keystore match peer proxy records redirect setup telemetry upstream",
+	"cmd/oncegate":                        "auditing certs check config counts credentials deadletter demo filling identity inbox inject journal kafkalog keyed keystore match peer proxy records redirect setup telemetry upstream",
 	"cmd/oncegate/internal/auditing":      "audit config deadletter export fields find identity idtext match records restore scan setup suggest upstream",
 	"cmd/oncegate/internal/setup":         "certs config identity oauth upstream",
 	"cmd/oncegate/internal/check":         "audit deadletter fields identity inbox journal kafkalog match ports records restore sizing upstream",
@@ -109,7 +109,7 @@ var allowed = map[string]string{
 	"proxy/internal/ids/keyed/firstwrite": "keys",
 	"proxy/internal/ids/keying":           "ask backoff compared counts deadletter dedup fields frame identity keyed keys keystore kafkalog lockstep notices receipts passthrough records refill replay resolve resolver roster stamp stats step topics turn upstream windows writer core originals",
 	"proxy/internal/ids/passthrough":      "ask backoff keyed keys kafkalog notices records resolver step upstream",
-	"proxy/internal/produce":              "ask counts dedup frame journal keyed keying notices receipts peer retries roster stamping stats step topics tracking upstream windows writers core writer kafkalog",
+	"proxy/internal/produce":              "ask counts dedup frame journal keyed keying match notices receipts peer retries roster stamping stats step topics tracking upstream windows writers core writer kafkalog",
 	"proxy/internal/produce/ask":          "backoff endpoint kafkalog lockstep notices step topics upstream writer",
 	"proxy/internal/produce/clock":        "",
 	"proxy/internal/produce/step":         "clock counts deadletter dedup endpoint frame keyed kafkalog notices receipts roster stamp stats topics upstream windows originals",
@@ -118,7 +118,7 @@ var allowed = map[string]string{
 	"proxy/internal/report/roster":        "dedup",
 	"proxy/internal/report/stopwatch":     "clock stats step",
 	"proxy/internal/retries/receipts":     "frame journal kafkalog records resolve resolver retries stamp upstream",
-	"proxy/internal/retries/stamping":     "ask counts frame journal kafkalog notices receipts peer records resolver retries stamp stats step topics upstream writers backoff core endpoint writer",
+	"proxy/internal/retries/stamping":     "ask counts frame journal kafkalog match notices receipts peer records resolver retries stamp stats step topics upstream writers backoff core endpoint writer",
 	"proxy/internal/retries/writers":      "dedup topics",
 	"proxy/internal/track/tracking":       "ask dedup kafkalog notices records step topics upstream windows",
 	"proxy/internal/track/windows":        "dedup",

@@ -4,7 +4,9 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
 	"github.com/oncegate/oncegate/proxy/internal/report/roster"
 )
@@ -47,6 +49,7 @@ var promises = map[roster.How]struct {
 	roster.StampIsOff:    {Nothing, "sends no producer id, and STAMP is off"},
 	roster.NoneIsGiven:   {Nothing, "sends no producer id, and the brokers give none to Oncegate"},
 	roster.OldProtocol:   {Nothing, "sends Produce v0 to v2"},
+	roster.Excepted:      {Nothing, notice.WhyExcepted},
 }
 
 // ProducerStates returns the clients that write, in no order. It stops at about 60,000 entries, and
@@ -132,8 +135,10 @@ func (p *Proxy) howWritten(topic string, isIdempotent bool) roster.How {
 		return roster.ByKey
 	case isIdempotent:
 		return roster.ByProducerID
-	case p.cfg.Stamp:
-		return roster.ByStamp
+	case !p.cfg.Stamp:
+		return roster.StampIsOff
+	case topic != "" && match.Topics(p.cfg.StampExcept).Has(topic):
+		return roster.Excepted
 	}
-	return roster.StampIsOff
+	return roster.ByStamp
 }

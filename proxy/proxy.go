@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
 	"github.com/oncegate/oncegate/internal/config/credentials"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/internal/store/deadletter"
@@ -65,13 +66,16 @@ type Config struct {
 
 	CacheBytes int64 // memory for idle producers
 	// Stamp gives batches without a producer id one of Oncegate's own.
-	Stamp      bool
-	InDoubtTTL time.Duration    // how long a batch is remembered in case its client sends it again
-	Journal    *journal.Journal // keeps stamped batches in case the process is killed; nil for none
-	Keys       keyed.Config     // the rules for topics whose messages have ids
-	Idle       time.Duration    // after this time without use, a producer's window moves to the cache of idle producers
-	RaiseAcks  bool             // send batches upstream with acks −1 instead of 1 if they may be sent twice
-	RaiseAcks0 bool             // write batches with acks=0 like those with acks −1, and keep the responses from their client
+	Stamp bool
+	// StampExcept names the topics whose batches get none, unless they have an enforced rule. It is written like a
+	// rule's topics.
+	StampExcept string
+	InDoubtTTL  time.Duration    // how long a batch is remembered in case its client sends it again
+	Journal     *journal.Journal // keeps stamped batches in case the process is killed; nil for none
+	Keys        keyed.Config     // the rules for topics whose messages have ids
+	Idle        time.Duration    // after this time without use, a producer's window moves to the cache of idle producers
+	RaiseAcks   bool             // send batches upstream with acks −1 instead of 1 if they may be sent twice
+	RaiseAcks0  bool             // write batches with acks=0 like those with acks −1, and keep the responses from their client
 
 	// ClientIDs is the number of client ids for which retries and errors are counted
 	// separately. Others are counted as stats.OtherClients.
@@ -230,6 +234,7 @@ func (p *Proxy) relayConfig() *relay.Config {
 	steps := &produce.Config{
 		Common:         p.common,
 		Stamp:          c.Stamp,
+		StampExcept:    match.Topics(c.StampExcept),
 		RaiseAcks:      c.RaiseAcks,
 		RaiseAcks0:     c.RaiseAcks0,
 		MemoryBudget:   max(c.MemoryBudget, int64(c.MaxFrame)), // a request may exceed the budget

@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/internal/store/keystore"
 )
@@ -216,12 +217,13 @@ func machineOf(cfg *config.Config) check.Machine {
 // without a cluster.
 func planOf(cfg *config.Config, report *check.Report) check.Plan {
 	plan := check.Plan{
-		Stamp:      bool(cfg.Stamp),
-		RaiseAcks:  cfg.RaiseAcks != config.RaiseOff,
-		RaiseAcks0: cfg.RaiseAcks == config.RaiseAlways,
-		Window:     cfg.IdempotencyWindow,
-		OwnUsers:   cfg.ListenSASLFile != "",
-		Rebuild:    bool(cfg.IdempotencyRebuild),
+		Stamp:       bool(cfg.Stamp),
+		StampExcept: match.Topics(cfg.StampExcept),
+		RaiseAcks:   cfg.RaiseAcks != config.RaiseOff,
+		RaiseAcks0:  cfg.RaiseAcks == config.RaiseAlways,
+		Window:      cfg.IdempotencyWindow,
+		OwnUsers:    cfg.ListenSASLFile != "",
+		Rebuild:     bool(cfg.IdempotencyRebuild),
 	}
 	plan.Room = check.Room{Bytes: int64(cfg.IdempotencyBytes), Shared: cfg.IdempotencyStore.Addresses != nil}
 	for _, r := range cfg.IdempotencyKeys {

@@ -153,14 +153,15 @@ func TestCheckSaysWhyDeadLettersCannotWork(t *testing.T) {
 	}
 	k, _ := embedded(t)
 	admin := kadm.NewClient(auditProducer(t, k.ListenAddrs()[0]))
-	for topic, settings := range map[string]map[string]*string{
-		"compacted": {"cleanup.policy": new("compact")}, "small": {"max.message.bytes": new("1000")}, "kept": {"max.message.bytes": new("9000000")},
-	} {
-		if _, err := admin.CreateTopic(t.Context(), 1, 1, settings, topic); err != nil {
+	create := func(topic, setting, value string) {
+		if _, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{setting: &value}, topic); err != nil {
 			t.Fatal(err)
 		}
 	}
+	create("small", "max.message.bytes", "1000")
+	create("kept", "max.message.bytes", "9000000")
 	expect("enforce dead-letter=kept", true, "")
+	create("compacted", "cleanup.policy", "compact")
 	expect("enforce dead-letter=small", true, "don't fit into the dead-letter topic small")
 	expect("enforce dead-letter=compacted", false, "the dead-letter topic compacted is compacted")
 	expect("observe dead-letter=compacted", true, "the dead-letter topic compacted is compacted")

@@ -167,6 +167,8 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 		go unmatched.run(quit)
 		p.WatchEarlierIDs()
 	}
+	compacted := &compactedWatch{stamped: &p.Stats().Messages.StampedTopics, cluster: cluster, dialer: dialer, page: page, log: log}
+	go compacted.run(quit)
 	if batchJournal == nil && bool(cfg.Stamp) {
 		log.Info("to recognise retries after a restart of Oncegate too, set STATE_DIR")
 	}
@@ -256,6 +258,7 @@ func proxyConfig(cfg *config.Config, dialer *upstream.Dialer, cluster *upstream.
 		RaiseAcks:      cfg.RaiseAcks != config.RaiseOff,
 		RaiseAcks0:     cfg.RaiseAcks == config.RaiseAlways,
 		Stamp:          bool(cfg.Stamp),
+		StampExcept:    string(cfg.StampExcept),
 		InDoubtTTL:     cfg.InDoubtTTL,
 		Keys:           keyConfig(cfg, log),
 		Log:            log,

@@ -18,6 +18,9 @@ func warn(page *telemetry.Warnings, log *zap.Logger, cause string, w telemetry.W
 		return
 	}
 	fields := []zap.Field{zap.String("remedy", w.Advice())}
+	if w.Topic != "" {
+		fields = append(fields, zap.String("topic", w.Topic))
+	}
 	if w.Detail != "" {
 		fields = append(fields, zap.String("detail", w.Detail))
 	}

@@ -47,6 +47,8 @@ func formsOf(s *setting, home string) []string {
 		return []string{"https://a,https://b:1", "HTTPS://a/ https://b:1/,", "[https://a, https://b:1]"}
 	case Words, match.Deliveries:
 		return []string{"a,b", "a b", "a, b,", `"a","b"`, "[a, b]"}
+	case Topics:
+		return []string{"a,b-*,!b-c", "a b-* !b-c", "a, b-*, !b-c,", `["a", "b-*", "!b-c"]`, "a;b-*;!b-c", "- a\n- b-*\n- !b-c"}
 	case Requests:
 		return []string{"CreateTopics,DeleteTopics", "CREATE_TOPICS deletetopics,"}
 	case Pairs:
@@ -127,6 +129,8 @@ func TestOtherWords(t *testing.T) {
 		"LISTEN_TLS_MIN_VERSION=TLSv1.3": "LISTEN_TLS_MIN_VERSION=1.3", "QUIT_ADDRESS=off": "QUIT_ADDRESS=", "IDEMPOTENCY_KEYS=none": "IDEMPOTENCY_KEYS=",
 		"UPSTREAM_SASL_MECHANISM=NONE": "UPSTREAM_SASL_MECHANISM=", "ADMIN_ADDRESS=http://*:9191/": "ADMIN_ADDRESS=:9191",
 		"LISTEN_ADDRESS=PLAINTEXT://localhost:1": "LISTEN_ADDRESS=localhost:1", "IDEMPOTENCY_DELIVERY_HEADERS=a,#b": "IDEMPOTENCY_DELIVERY_HEADERS=#b,a",
+		"STAMP_EXCEPT=none": "STAMP_EXCEPT=", "STAMP_EXCEPT=[]": "STAMP_EXCEPT=", "STAMP_EXCEPT='*'": "STAMP_EXCEPT=*",
+
 		"IDEMPOTENCY_STORE=valkeys://r/2/":                    "IDEMPOTENCY_STORE=rediss://r:6379/2",
 		"IDEMPOTENCY_STORE=redis://r?db=2&ssl=True":           "IDEMPOTENCY_STORE=rediss://r:6379/2",
 		"IDEMPOTENCY_STORE=redis://a:1,redis://b:2,":          "IDEMPOTENCY_STORE=redis://a:1,b:2",
@@ -151,6 +155,9 @@ func TestDoubtfulValuesNameTheCause(t *testing.T) {
 		"IDEMPOTENCY_STORE=redis": "write redis://redis", "IDEMPOTENCY_STORE=redis://r?cluster=maybe": "neither on nor off", "IDEMPOTENCY_STORE=redis+sentinel://r/my": "?master=NAME",
 		"IDEMPOTENCY_STORE=rediss://r?tls=off": "asks for TLS", "IDEMPOTENCY_STORE=redis://a:1,rediss://b:1": "different schemes",
 		"IDEMPOTENCY_STORE=redis://:s3cr3t@r": "IDEMPOTENCY_STORE_PASSWORD", "IDEMPOTENCY_STORE=r:6380,password=s3cr3t": "IDEMPOTENCY_STORE_PASSWORD",
+		"STAMP_EXCEPT=on": "for all topics, write *", "STAMP_EXCEPT=ALL": "for all topics, write *", "STAMP_EXCEPT=!orders": "write *,!orders",
+		"STAMP_EXCEPT=^(a|b)$": "write for example a,b", "STAMP_EXCEPT=a/b": "can't be the name of a topic", "STAMP_EXCEPT=a,!b": "excludes none",
+		"STAMP_EXCEPT=a,b content enforce": "write only its topics, a,b", "STAMP_EXEPT=a": "did you mean STAMP_EXCEPT?",
 		"SCHEMA_REGISTRY_URL=r:8081": "write https://r:8081 or", "ADVERTISED_HOST=0.0.0.0": "their own machine", "ADVERTISED_HOST=::": "their own machine",
 	} {
 		environ := []string{"UPSTREAM_BROKERS=a:1", set}

@@ -120,6 +120,13 @@ func (s *setting) clean(given string) (string, error) {
 		var all URLs
 		err := all.UnmarshalText([]byte(text))
 		return strings.Join(all, ","), err
+	case Topics:
+		if len(input.List(text)) == 0 { // such as []
+			return "", nil
+		}
+		var topics Topics
+		err := topics.UnmarshalText([]byte(text))
+		return string(topics), err
 	case Requests:
 		var keys Requests
 		err := keys.UnmarshalText([]byte(text))

@@ -89,6 +89,8 @@ func (s *setting) accepted() string {
 		return "words, separated by spaces or commas"
 	case match.Deliveries:
 		return "names of headers, separated by spaces or commas; `*` stands for any characters"
+	case Topics:
+		return "topics such as `balances,prices-*,!prices-raw`; `*` stands for any characters, and `!` excludes"
 	case Requests:
 		return "names as `oncegate protocol` prints them, separated by spaces or commas"
 	case Pairs:

@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
@@ -116,6 +117,27 @@ type Words []string
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (w *Words) UnmarshalText(b []byte) error {
 	*w = strings.FieldsFunc(string(b), func(c rune) bool { return c == ',' || unicode.IsSpace(c) })
+	return nil
+}
+
+// Topics is a list of topics as a rule has it. Spaces may separate its names, too.
+type Topics string
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (t *Topics) UnmarshalText(b []byte) error {
+	names := input.List(string(b))
+	// Both would be taken for names of topics, and would silently match none.
+	if _, err := parseRule(string(b)); err == nil {
+		return input.Doubtf("it is a rule: write only its topics, %s", strings.Fields(string(b))[0])
+	}
+	if on, err := input.Switch(string(b)); err == nil && on || strings.EqualFold(string(b), "all") {
+		return input.Doubtf("it is no switch: for all topics, write *")
+	}
+	list := match.Topics(strings.Join(names, ","))
+	if err := checkTopics(list); err != nil {
+		return input.Doubtf("%v", err)
+	}
+	*t = Topics(list)
 	return nil
 }
 

@@ -26,9 +26,10 @@ func linked(all ...page) map[string]bool {
 func TestReleasedAddressesLeadSomewhere(t *testing.T) {
 	t.Parallel()
 	for address, subject := range map[string]string{
-		"caveats.md":       "## Without ids",
-		"commands.md":      "## audit",
-		"compatibility.md": "kafkajs",
+		"caveats.md":                       "## Without ids",
+		"commands.md":                      "## audit",
+		"compatibility.md":                 "kafkajs",
+		"compacted.md#consumers-that-stop": "STAMP_EXCEPT",
 		"compatibility.md#kafka-without-idempotence":  "UPSTREAM_IDEMPOTENCE=none",
 		"configuration.md":                            "UPSTREAM_GIVE_UP",
 		"emulate.md":                                  "UPSTREAM_IDEMPOTENCE=none",

@@ -212,6 +212,16 @@ tests:
           path: data["sidecar.json"]
           pattern: '"settings": \{\s+"LOG_LEVEL": "warn",\s+"MAX_CONNECTIONS": "1000000",\s+"STAMP": "off",\s+"UPSTREAM_BROKERS": "a:1,b:2",\s+"UPSTREAM_TLS": "on"\s+\}'
 
+  - it: passes on a list of excepted topics, even if it begins with a star
+    template: injector/sidecar.yaml
+    set:
+      settings:
+        STAMP_EXCEPT: ["*", "!orders"]
+    asserts:
+      - matchRegex:
+          path: data["sidecar.json"]
+          pattern: '"STAMP_EXCEPT": "\*,!orders"'
+
   - it: has no PodDisruptionBudget with one replica, which could then never be evicted
     template: injector/service.yaml
     set:

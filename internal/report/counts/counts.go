@@ -35,6 +35,7 @@ type Messages struct {
 	ForStore        Waiting // writes that wait for the shared store
 	ConflictSamples Samples
 	RepeatSamples   Samples // the other skipped records
+	StampedTopics   Topics  // where messages were stored with a producer id that their client had not sent
 }
 
 // Stopped returns how many duplicates Kafka alone would have stored.

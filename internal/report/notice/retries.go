@@ -2,6 +2,15 @@ package notice
 
 const aboutRetries Section = "Retries"
 
+// FailingConsumers can't read the empty batches that Kafka's cleaner keeps for producer ids. ConsumersPage has the details.
+const (
+	FailingConsumers = "kafkajs, kafka-go, or an older sarama or kafka-python"
+	ConsumersPage    = "docs/compacted.md#consumers-that-stop"
+)
+
+// WhyExcepted is the reason in a producer's row that goes with TopicIsExcepted.
+const WhyExcepted = "sends no producer id, and the topic is in STAMP_EXCEPT"
+
 var (
 	StampIsOff = aboutRetries.declare(Kind{
 		Text:   "a client is not protected: it sends no producer id, and STAMP is off",
@@ -27,6 +36,31 @@ var (
 		Remedy: "set the topic's message.format.version to 0.11 or later, and restart Oncegate",
 		Level:  NotProtected,
 		Ends:   Restart,
+	})
+	// These three leave the verdict alone: the user has chosen the exception, and no message is lost or stored twice by a
+	// consumer's fault.
+	CompactedIsStamped = aboutRetries.declare(Kind{
+		Text:   "Oncegate adds producer ids on a compacted topic; after Kafka has cleaned it, consumers can stop if they use " + FailingConsumers,
+		Remedy: "if the topic has such a consumer, name it in STAMP_EXCEPT, and enforce no rule on it (" + ConsumersPage + ")",
+		Level:  Info,
+		Ends:   Restart,
+		Logged: AsInfo,
+		Help:   "If one of [these libraries](../compacted.md#consumers-that-stop) reads the topic, name it in `STAMP_EXCEPT`. Otherwise do nothing",
+	})
+	TopicIsExcepted = aboutRetries.declare(Kind{
+		Text:   "a topic is in STAMP_EXCEPT, so its retries are not protected, unless the producer has idempotence",
+		Remedy: "take the topic out of STAMP_EXCEPT once none of its consumers needs that (" + ConsumersPage + ")",
+		Level:  Info,
+		Ends:   RuleIsNew,
+		Logged: AsInfo,
+		Help:   "Nothing, while [a consumer needs the exception](../compacted.md#consumers-that-stop). A retry may be stored twice, as with Kafka alone",
+	})
+	RuleStampsExcepted = aboutRetries.declare(Kind{
+		Text:   "a topic is in STAMP_EXCEPT, but its enforced rule needs producer ids, so Oncegate still adds them",
+		Remedy: "if its consumers can't read them, change the rule to observe; otherwise take the topic out of STAMP_EXCEPT (" + ConsumersPage + ")",
+		Level:  Info,
+		Ends:   RuleChanged,
+		Help:   "Choose between the rule and [consumers that stop at producer ids](../compacted.md#consumers-that-stop)",
 	})
 	KernelTellsNothing = aboutRetries.declare(Kind{
 		Text:   "this system does not tell which answers a client has received; if a client without a producer id gives up just before its answer is written, its retry is stored twice",

@@ -18,11 +18,18 @@ func (s *Pipeline) Pass(size int) bool {
 		return false
 	}
 	s.cfg.Stats.Unprotected.Add(uint64(len(s.view.Partitions)))
-	s.notePassing(roster.NotAnswered)
+	var how roster.How
 	for i := range s.view.Partitions {
+		part := &s.view.Partitions[i]
+		if s.stamping.IsExcepted(part, true) {
+			s.noteExcepted(i)
+		} else {
+			how = roster.NotAnswered
+		}
 		s.stamping.ReplaceValues(i)
-		s.keying.NoticeForwarded(&s.view.Partitions[i], isTooLarge)
+		s.keying.NoticeForwarded(part, isTooLarge)
 	}
+	s.notePassing(how)
 	return true
 }
 

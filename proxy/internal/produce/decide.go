@@ -2,7 +2,6 @@ package produce
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -86,6 +85,7 @@ func (s *Pipeline) Decide(p *step.Request) error {
 // takeForWriter finds the batches that go to the writer. It answers those that are retries, and reads the ids of those
 // under a rule.
 func (s *Pipeline) takeForWriter(p *step.Request) error {
+	s.stamping.FindExcepted(p)
 	if err := s.keying.ChooseRules(p); err != nil {
 		return err
 	}
@@ -99,6 +99,9 @@ func (s *Pipeline) takeForWriter(p *step.Request) error {
 		s.stamping.FollowRules(p)
 	}
 	if err := s.stamping.Take(p); err != nil {
+		return err
+	}
+	if err := s.stamping.PassExcepted(p); err != nil {
 		return err
 	}
 	return s.awaitWriters(p)
@@ -207,13 +210,13 @@ func (s *Pipeline) leaseAhead() {
 // Brokers accept a producer id with acks=1; only clients insist on all. But they can then lose acknowledged records when
 // the leader dies. Records with ids would be lost for good, since their ids count as stored.
 //
-// Other requests keep their acks, such as those without a producer id under STAMP=off. The wait for the replicas can
-// time out, and their retries would then be duplicates.
+// Other batches keep their acks, such as those of an excepted topic. The wait for the replicas can time out, and their
+// retries would then be duplicates. The writer makes requests of its own, so both kinds can come in one request.
 func (s *Pipeline) raiseAcks(p *step.Request) {
 	if s.view.Acks != 1 && !p.Acks0 {
 		return
 	}
-	needsAll := s.cfg.RaiseAcks && p.Repeatable() || p.HasIDs()
+	needsAll := s.cfg.RaiseAcks && (p.HasStamped() || p.Repeatable()) || p.HasIDs()
 	if p.Acks0 {
 		needsAll = p.HasStamped()
 	}
@@ -222,8 +225,8 @@ func (s *Pipeline) raiseAcks(p *step.Request) {
 	}
 	p.AcksRaised = true
 	s.cfg.Stats.AcksRaised.Add(1)
-	if p.Acks0 && slices.ContainsFunc(p.Batches, func(b step.Batch) bool { return b.Disposition != step.Stamped }) {
-		return // the others are forwarded with acks=0, and the writer makes a request of its own
+	if !p.Repeatable() {
+		return
 	}
 	body := s.view.Body()
 	s.view.SetAcks(body, -1)

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/internal/store/journal"
@@ -32,6 +33,7 @@ import (
 type Config struct {
 	*step.Common
 	Stamp, RaiseAcks, RaiseAcks0 bool
+	StampExcept                  match.Topics
 	MemoryBudget                 int64
 
 	Windows        *windows.Table
@@ -54,7 +56,10 @@ type Config struct {
 func (c *Config) InitSteps() *Config {
 	c.ask = ask.Config{Common: c.Common}
 	c.tracking = tracking.Config{Common: c.Common, Windows: c.Windows}
-	c.stamping = stamping.Config{Common: c.Common, Stamp: c.Stamp, RaiseAcks0: c.RaiseAcks0, Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts}
+	c.stamping = stamping.Config{
+		Common: c.Common, Stamp: c.Stamp, Except: c.StampExcept, RaiseAcks0: c.RaiseAcks0,
+		Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts,
+	}
 	c.doubts.MaxBytes, c.doubts.MaxAge = c.MemoryBudget/8, c.GiveUp
 	c.writer.Common, c.writer.ConnGeneration = c.Common, c.ConnGeneration
 	if c.Keys != nil {

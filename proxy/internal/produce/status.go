@@ -12,27 +12,36 @@ import (
 func (s *Pipeline) countForwarded(p *step.Request) {
 	var unchanged, stamped, unprotected, protectedRecords uint64
 	var how roster.How
+	hasOtherReason := false // a batch is not protected, and the user has not excepted it
 	for i := range p.Batches {
-		switch p.Batches[i].Disposition {
+		switch b := &p.Batches[i]; b.Disposition {
 		case step.Tracked:
 			unchanged++
 		case step.Transactional:
 			unchanged++
 			how = roster.InTransaction
 		case step.Stamped:
-			if p.Batches[i].Rule != nil { // it is counted once the filter has decided
+			if b.IsExcepted {
+				s.noticeExcepted(i, notice.RuleStampsExcepted)
+			}
+			if b.Rule != nil { // it is counted once the filter has decided
 				continue
 			}
 			stamped++
 		case step.Untracked:
 			unprotected++
+			if b.IsExcepted {
+				s.noteExcepted(i)
+			} else {
+				hasOtherReason = true
+			}
 			continue
 		default:
 			continue
 		}
 		protectedRecords += uint64(max(0, s.view.Partitions[i].Batch.RecordCount))
 	}
-	if unprotected > 0 {
+	if hasOtherReason {
 		how = s.unstamped(p)
 	}
 	s.notePassing(how)
@@ -50,6 +59,24 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 	}
 	if unprotected > 0 {
 		counters.Unprotected.Add(unprotected)
+	}
+}
+
+// noteExcepted tells the status page that batch i is forwarded without a stamp, as the user has asked for its topic. The
+// client's other topics may be protected, so its row names the topic.
+func (s *Pipeline) noteExcepted(i int) {
+	s.noticeExcepted(i, notice.TopicIsExcepted)
+	part := &s.view.Partitions[i]
+	if topic := s.client.Topics.Known(part.Topic, part.TopicID); topic != 0 {
+		line := roster.Line{Owner: s.client.Owner(), Topic: topic, Partition: part.Index, How: roster.Excepted}
+		s.cfg.Departed.Note(line, roster.Entry{Used: s.cfg.Clock.At(s.cfg.Clock.Seconds())})
+	}
+}
+
+func (s *Pipeline) noticeExcepted(i int, kind *notice.Kind) {
+	part := &s.view.Partitions[i]
+	if name := s.client.Topics.Describe(part.Topic, part.TopicID).Name; name != "" {
+		s.client.Notice(notices.Notice{Kind: kind, Topic: name})
 	}
 }
 

@@ -396,3 +396,17 @@ func TestDeadLettersNeedTheClientsRight(t *testing.T) {
 		t.Errorf("the log has %v", logged)
 	}
 }
+
+// An enforced rule needs producer ids, so an exception changes nothing for it, or for its dead letters.
+func TestRuleAndDeadLettersOnExceptedTopics(t *testing.T) {
+	t.Parallel()
+	r := NewRig(t, ByHeader, withDeadLetters, func(c *proxy.Config) { c.StampExcept = "*" })
+	audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
+	c := r.Dial(t)
+	for range 2 {
+		Expect(t, "answer", c.Produce(ProduceRequest(9, 1, WithIDs(0, "a"))), []Answer{{0, 0, 0}})
+	}
+	Expect(t, "messages", c.End(0), 1)
+	Expect(t, "dead letters", r.Broker.PartitionInfo(deadTopic, 0).HighWatermark, 1)
+	r.SaidOnce(t, "its enforced rule needs producer ids", "observe")
+}

@@ -4,6 +4,7 @@ upstream:
 settings:
   LOG_LEVEL: INFO
   RAISE_ACKS: 1
+  STAMP_EXCEPT: [balances, prices-*, "!prices-raw"]
   MEMORY_BUDGET_BYTES: 128Mi
   IDEMPOTENCY_WINDOW: 7 days
   IDEMPOTENCY_STORE: valkey://valkey

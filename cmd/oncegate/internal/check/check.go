@@ -26,12 +26,13 @@ import (
 
 // Plan says what Oncegate is configured to do.
 type Plan struct {
-	Stamp      bool          // protect producers without idempotence
-	RaiseAcks  bool          // turn their acks=1 into acks=all
-	RaiseAcks0 bool          // and their acks=0, too
-	Rules      []Rule        // the first one that matches a topic applies
-	Window     time.Duration // how long Oncegate remembers ids
-	Room       Room
+	Stamp       bool          // protect producers without idempotence
+	StampExcept match.Topics  // but not on these topics
+	RaiseAcks   bool          // turn their acks=1 into acks=all
+	RaiseAcks0  bool          // and their acks=0, too
+	Rules       []Rule        // the first one that matches a topic applies
+	Window      time.Duration // how long Oncegate remembers ids
+	Room        Room
 
 	Registry *identity.Registry // nil if the settings name none
 	OwnUsers bool               // clients log in to Oncegate

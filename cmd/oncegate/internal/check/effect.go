@@ -1,6 +1,7 @@
 package check
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -71,6 +72,9 @@ func (c *checker) checkClientLogins(first *visit) (stamps bool) {
 			c.Note("Kafka is older than 2.8: clients that log in by themselves are not protected if they have no idempotence", ownUser)
 		}
 		return false
+	}
+	if c.plan.Stamp && c.plan.StampExcept != "" {
+		c.Note(fmt.Sprintf(exceptedText, c.plan.StampExcept), exceptedRemedy)
 	}
 	if len(c.plan.Rules) > 0 {
 		c.warnOfUnseen("the rules were not tried, since Kafka shows no topic without a login; for enforce, the clients' users need READ on their topics",

@@ -74,7 +74,7 @@ func (c *checker) emulates() bool {
 
 // promises returns what each kind of producer gets.
 func promises(cluster Cluster, plan Plan, emulates bool) []Producer {
-	stamp, enforces := plan.Stamp, plan.enforces()
+	stamp, enforces := plan.Stamp && plan.StampExcept != "*", plan.enforces()
 	rarely := ""
 	if emulates {
 		cluster.Idempotence = Yes
@@ -90,6 +90,9 @@ func promises(cluster Cluster, plan Plan, emulates bool) []Producer {
 	if enforces {
 		transactional.Text += "; rules do not apply"
 		acks0.Text = "no protection, unless a rule is enforced: set acks=all in the client (kafka-go's default is 0)"
+	}
+	if plan.StampExcept != "" {
+		without.Text += "; nothing on the topics in STAMP_EXCEPT"
 	}
 	none := func(p *Producer, text string) { p.Promise, p.Text = "none", text }
 	if !stamp || cluster.Idempotence != Yes || cluster.ProducerIDs == No {

@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -97,7 +98,11 @@ func TestReportNamesWhatIsNotProtected(t *testing.T) {
 		"may neither ask, nor read": {orders{denied: []kmsg.ACLOperation{read, describeConfigs}}, nil, true, "give it DESCRIBE_CONFIGS and READ on"},
 	} {
 		r := c.cluster.check(t, c.rules...)
-		faults := append(r.Problems, r.Warnings...)
+		all := append(r.Problems, r.Warnings...)
+		faults := slices.DeleteFunc(slices.Clone(all), func(f Fault) bool { return strings.Contains(f.Text, "kafkajs") })
+		if namesConsumers := len(faults) < len(all); namesConsumers != c.cluster.compacted {
+			t.Errorf("%s: want a note about consumers if the topic is compacted, and only then:\n%s", name, r)
+		}
 		if r.Ready != c.ready || !strings.Contains(fmt.Sprint(faults), c.says) || c.says == "" && len(faults) > 0 {
 			t.Errorf("%s: want %q:\n%s", name, c.says, r)
 		}

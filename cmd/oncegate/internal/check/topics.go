@@ -75,6 +75,7 @@ func (c *checker) checkTopics(ctx context.Context, from *visit) {
 		}
 		c.checkRights(all)
 		c.checkCompaction(all)
+		c.checkConsumers(all)
 		c.checkReplicas(all, from.limitsMinInSync())
 	}
 }
@@ -189,7 +190,7 @@ func (c *checker) checkCompaction(all []topic) {
 	var noReadNoDescribe, noDescribe []string
 	for _, t := range all {
 		switch {
-		case !c.plan.Stamp || c.Cluster.ProducerIDs == No || t.lacks(write) || !t.lacks(describeConfigs):
+		case !c.plan.stamps(t.name) || c.Cluster.ProducerIDs == No || t.lacks(write) || !t.lacks(describeConfigs):
 		case c.plan.isDeadLetterTopic(t.name):
 		case t.lacks(read):
 			noReadNoDescribe = append(noReadNoDescribe, t.name)

@@ -6,6 +6,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
@@ -54,7 +55,8 @@ func (v *scene) index() {
 	}
 	for i := range v.producers {
 		// Only the row of a connection that is still open has no time.
-		if p := &v.producers[i]; p.Promise == proxy.Nothing && (p.Used.IsZero() || !p.Used.Before(lastProtected[p.ClientID])) {
+		// An excepted topic has its own notice, and must not keep the client's earlier ones alive.
+		if p := &v.producers[i]; p.Promise == proxy.Nothing && p.Why != notice.WhyExcepted && (p.Used.IsZero() || !p.Used.Before(lastProtected[p.ClientID])) {
 			v.unprotected[p.ClientID] = true
 		}
 	}

@@ -26,6 +26,7 @@ type Warning struct {
 	Value  string // the variable part of its text
 	Remedy string // replaces the kind's; may be empty
 	Detail string // such as an error; may be empty
+	Topic  string // that it concerns; may be empty
 }
 
 // Advice returns what the user should do.
@@ -47,7 +48,7 @@ func shortened(detail string) string {
 func (w *Warnings) Show(cause string, all ...Warning) (changed bool) {
 	var signs []sign
 	for _, one := range all {
-		s := newSign(one.Kind, Subject{Detail: shortened(one.Detail)})
+		s := newSign(one.Kind, Subject{Topic: one.Topic, Detail: shortened(one.Detail)})
 		s.what, s.remedy, s.since = one.Kind.With(one.Value), one.Advice(), time.Now()
 		signs = append(signs, s)
 	}

@@ -14,7 +14,7 @@ type Request struct {
 	Version       int16
 	CorrelationID int32
 	Resent        bool  // a copy was sent over an upstream connection that broke
-	AcksRaised    bool  // from 1 to all
+	AcksRaised    bool  // to all, for the writer's batches; for the others too, if it is Repeatable
 	Waited        bool  // it waited for another batch before it went upstream
 	Acks0         bool  // its client wants no response (acks=0)
 	Timed         bool  // the connection's stopwatch measures it

@@ -23,6 +23,7 @@ const (
 	StampIsOff        // unprotected: they have no producer id, and none is added
 	NoneIsGiven       // unprotected: they have no producer id, and the brokers give none to Oncegate
 	OldProtocol       // unprotected: Produce v0 to v2
+	Excepted          // unprotected: they have no producer id, and none is added on their topic
 )
 
 // Owner is a client as the status page names it.

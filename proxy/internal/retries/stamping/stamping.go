@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/retries"
 	"github.com/oncegate/oncegate/internal/socket/peer"
@@ -32,8 +33,9 @@ import (
 // Config holds what the steps of all connections share.
 type Config struct {
 	*step.Common
-	Stamp      bool // if it is not set, only batches under a rule go to the writer
-	RaiseAcks0 bool // if it is not set, the same holds for acks=0
+	Stamp      bool         // if it is not set, only batches under a rule go to the writer
+	RaiseAcks0 bool         // if it is not set, the same holds for acks=0
+	Except     match.Topics // and for these topics; see excepted.go
 	Receipts   *receipts.Table
 	Journal    *journal.Journal // nil for none
 	Writers    *writers.Table
@@ -84,6 +86,11 @@ func (s *Step) Init(cfg *Config, client *step.Client, view *step.View, broker *a
 
 // WouldStamp reports whether a batch is expected to get a stamp even without a rule. It does not ask the brokers.
 func (s *Step) WouldStamp(part *wire.ProducePartition) bool {
+	return s.canStamp(part) && !s.excepts(part)
+}
+
+// canStamp is WouldStamp without a look at the excepted topics.
+func (s *Step) canStamp(part *wire.ProducePartition) bool {
 	h := &part.Batch
 	if !s.cfg.Stamp || part.Problem != wire.BatchOK || h.ProducerID >= 0 || h.Control() || h.Transactional() {
 		return false
@@ -95,7 +102,7 @@ func (s *Step) WouldStamp(part *wire.ProducePartition) bool {
 // wants reports whether batch i is undecided, and should go to the writer.
 func (s *Step) wants(p *step.Request, i int) bool {
 	b := &p.Batches[i]
-	return b.Disposition == step.Untracked && (b.Rule != nil || (!p.Acks0 || s.cfg.RaiseAcks0) && s.WouldStamp(&s.view.Partitions[i]))
+	return b.Disposition == step.Untracked && (b.Rule != nil || !b.IsExcepted && (!p.Acks0 || s.cfg.RaiseAcks0) && s.WouldStamp(&s.view.Partitions[i]))
 }
 
 // isForWriter reports whether batch i is undecided, and findPlaces has found that it goes to the writer.
@@ -337,7 +344,7 @@ func (s *Step) partFor(p *step.Request, i int) writer.Part {
 		Batch: s.view.RecordsOf(i), Chunk: p.Chunk, Request: p, Index: i,
 		Acks: s.view.Acks, TimeoutMillis: s.view.TimeoutMillis, AcksRaised: p.AcksRaised,
 	}
-	if p.Acks0 {
+	if p.AcksRaised {
 		part.Acks, part.TimeoutMillis = -1, max(part.TimeoutMillis, step.RaisedTimeout)
 	}
 	if p.Batches[i].Rule != nil {
