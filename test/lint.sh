@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the Python and Java programs of the benchmark and of the test data, and some scripts.
+# Checks the Python and Java programs of the benchmark, of the clients and of the test data, and some scripts.
 # The first run installs the linters.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -25,7 +25,7 @@ if [ ! -e "$tools/complete" ]; then
   touch "$tools/complete"
 fi
 
-"$tools/bin/ruff" check -q --no-cache test/bench test/recipes test/stores internal/ids/identity/testdata
+"$tools/bin/ruff" check -q --no-cache test/bench test/clients test/recipes test/stores internal/ids/identity/testdata
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir "$tools/mypy" test/bench/senders test/stores/payers
 "$tools/bin/shellcheck" packaging/{build,deb,manual,packages,release,tar,toolchain}.sh internal/config/certs/testdata/make.sh test/lint.sh test/pods/*.sh test/pods/node/*.sh test/recipes/*/install.sh
-javac -Xlint:all -Werror -proc:none -cp "$tools/jars/*" -d "$tools/classes" test/bench/senders/*.java test/stores/payers/*.java internal/{config/certs,ids/identity}/testdata/*.java
+javac -Xlint:all -Werror -proc:none -cp "$tools/jars/*" -d "$tools/classes" test/bench/senders/*.java test/clients/java/*.java test/stores/payers/*.java internal/{config/certs,ids/identity}/testdata/*.java

@@ -59,6 +59,8 @@ type Library struct {
 	InOrder bool
 	// LogsIn means that the program can log in; see As.
 	LogsIn bool
+	// NoAdmin is the reason why the program lacks the command of StartAdmin. It is empty if it has it.
+	NoAdmin string
 }
 
 // As returns the library with a program that logs in.
@@ -91,9 +93,9 @@ var (
 var (
 	Java       = Library{Name: "java", folder: "java", tools: []string{"mvn", "javac"}, install: maven("4.4.0"), run: java, LogsIn: true}
 	OldJava    = Library{Name: "java-2.8", folder: "java", tools: []string{"mvn", "javac"}, install: maven("2.8.2"), run: java}
-	Kcat       = Library{Name: "kcat", tools: []string{"kcat", "bash"}, run: []string{"bash", "client.sh"}}
+	Kcat       = Library{Name: "kcat", tools: []string{"kcat", "bash"}, run: []string{"bash", "client.sh"}, NoAdmin: "it has no admin client"}
 	Librdkafka = Library{Name: "librdkafka", tools: []string{"python3"}, install: pip, run: python, LogsIn: true}
-	Confluent  = Library{Name: "confluent-kafka-go", tools: []string{"gcc"}, install: goBuild, run: goProgram}
+	Confluent  = Library{Name: "confluent-kafka-go", tools: []string{"gcc"}, install: goBuild, run: goProgram, NoAdmin: "its admin client is that of librdkafka"}
 	Sarama     = Library{Name: "sarama", tools: []string{"go"}, install: goBuild, run: goProgram}
 	FranzGo    = Library{Name: "franz-go", tools: []string{"go"}, install: goBuild, run: goProgram, InOrder: true, LogsIn: true}
 	KafkaGo    = Library{Name: "kafka-go", tools: []string{"go"}, install: goBuild, run: goProgram, InOrder: true,
@@ -104,7 +106,7 @@ var (
 	KafkaPython = Library{Name: "kafka-python", tools: []string{"python3"}, install: pip, run: python}
 	AIOKafka    = Library{Name: "aiokafka", tools: []string{"python3"}, install: pip, run: python, InOrder: true}
 	RSKafka     = Library{Name: "rskafka", tools: []string{"cargo"}, install: "cargo build -q --release --locked && mv target/release/client . && rm -r target",
-		run: []string{"./client"}, InOrder: true, NotIdempotent: "it has no idempotent producer"}
+		run: []string{"./client"}, InOrder: true, NotIdempotent: "it has no idempotent producer", NoAdmin: "it can't read settings"}
 )
 
 // OldLibrdkafka is the version in Debian 12. It stops for good on some errors that newer

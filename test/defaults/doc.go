@@ -6,6 +6,8 @@
 // they have suffered. If only brokers fail, the producer behind Oncegate must suffer nothing. Only
 // -full compares order, last values and waits, and has a distant Kafka.
 //
+// around_test.go has what stands around producers: consumers and admin clients.
+//
 //	go test ./test/defaults                        # four libraries, each situation once
 //	go test ./test/defaults -full                  # all libraries and situations, each more often
 //	go test ./test/defaults -only sarama,kafkajs   # these libraries

@@ -50,9 +50,13 @@ func allLibraries() []library {
 }
 
 // chosen returns the libraries of this run, installed.
-func chosen(t *testing.T) (some []library) {
+func chosen(t *testing.T) []library {
 	t.Helper()
-	libraries := allLibraries()
+	return chosenOf(t, allLibraries())
+}
+
+func chosenOf(t *testing.T, libraries []library) (some []library) {
+	t.Helper()
 	some = slices.DeleteFunc(slices.Clone(libraries), func(l library) bool { return !l.short && !*full })
 	if *only != "" {
 		some = nil

@@ -4,6 +4,8 @@ import asyncio
 import sys
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition, __version__
+from aiokafka.admin import AIOKafkaAdminClient
+from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 
 
 async def produce(bootstrap, topic, client, idempotent, codec):
@@ -23,7 +25,7 @@ async def produce(bootstrap, topic, client, idempotent, codec):
         try:
             m = await future
             print("ack", seq, m.partition, m.offset, flush=True)
-        except Exception as e:
+        except Exception as e:  # noqa: BLE001 (each error is an answer)
             print("error", seq, repr(e), flush=True)
 
     lines = asyncio.StreamReader()
@@ -47,8 +49,19 @@ async def consume(bootstrap, topic, count):
     await consumer.stop()
 
 
+async def admin(bootstrap: str, topic: str) -> None:
+    client = AIOKafkaAdminClient(bootstrap_servers=bootstrap)
+    await client.start()
+    print("listed", str(topic in await client.list_topics()).lower())
+    print("brokers", len((await client.describe_cluster())["brokers"]))
+    (response,) = await client.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)])
+    *_, settings = response.resources[0]
+    print("policy", next(value for name, value, *_ in settings if name == "cleanup.policy"))
+    await client.close()
+
+
 async def version():
     print(__version__)
 
 
-asyncio.run({"produce": produce, "consume": consume, "version": version}[sys.argv[1]](*sys.argv[2:]))
+asyncio.run({"produce": produce, "consume": consume, "admin": admin, "version": version}[sys.argv[1]](*sys.argv[2:]))

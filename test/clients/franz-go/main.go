@@ -14,7 +14,7 @@ import (
 )
 
 func main() {
-	if !lines.Defaults(defaults, group) {
+	if !lines.Admin(admin) && !lines.Defaults(defaults, group) {
 		lines.Main("github.com/twmb/franz-go", produce, consume, click)
 	}
 }

@@ -2,15 +2,20 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collection;
 import java.util.List;
 import java.util.Properties;
 import java.util.concurrent.atomic.AtomicBoolean;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.Config;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
+import org.apache.kafka.common.Node;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -32,6 +37,9 @@ public final class Client {
                 break;
             case "group":
                 group(args[1], args[2]);
+                break;
+            case "admin":
+                admin(args[1], args[2]);
                 break;
             default:
                 String jar = KafkaProducer.class.getProtectionDomain().getCodeSource().getLocation().getPath();
@@ -105,6 +113,19 @@ public final class Client {
         member.setDaemon(true);
         member.start();
         while (System.in.read() >= 0) {}
+    }
+
+    /** It also reads a broker's settings, as health checks do. */
+    private static void admin(String bootstrap, String topic) throws Exception {
+        try (Admin admin = Admin.create(connection(bootstrap))) {
+            System.out.println("listed " + admin.listTopics().names().get().contains(topic));
+            Collection<Node> brokers = admin.describeCluster().nodes().get();
+            System.out.println("brokers " + brokers.size());
+            ConfigResource ofBroker = new ConfigResource(ConfigResource.Type.BROKER, brokers.iterator().next().idString());
+            ConfigResource ofTopic = new ConfigResource(ConfigResource.Type.TOPIC, topic);
+            Config settings = admin.describeConfigs(List.of(ofBroker, ofTopic)).all().get().get(ofTopic);
+            System.out.println("policy " + settings.get("cleanup.policy").value());
+        }
     }
 
     private static void click(String bootstrap, String topic, int workers) throws Exception {

@@ -16,7 +16,7 @@ import (
 )
 
 func main() {
-	if !lines.Defaults(defaults, group) {
+	if !lines.Admin(admin) && !lines.Defaults(defaults, group) {
 		lines.Main("github.com/segmentio/kafka-go", produce, consume, click)
 	}
 }

@@ -3,6 +3,7 @@
 import sys
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition, __version__
+from kafka.admin import ConfigResource, ConfigResourceType, KafkaAdminClient
 
 
 def produce(bootstrap, topic, client, idempotent, codec):
@@ -39,4 +40,13 @@ def consume(bootstrap, topic, count):
     consumer.close()
 
 
-{"produce": produce, "consume": consume, "version": lambda: print(__version__)}[sys.argv[1]](*sys.argv[2:])
+def admin(bootstrap: str, topic: str) -> None:
+    client = KafkaAdminClient(bootstrap_servers=bootstrap)
+    print("listed", str(topic in client.list_topics()).lower())
+    print("brokers", len(client.describe_cluster()["brokers"]))
+    settings = client.describe_configs([ConfigResource(ConfigResourceType.TOPIC, topic)])
+    print("policy", settings["topic"][topic]["cleanup.policy"]["value"])
+    client.close()
+
+
+{"produce": produce, "consume": consume, "admin": admin, "version": lambda: print(__version__)}[sys.argv[1]](*sys.argv[2:])

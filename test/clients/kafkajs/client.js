@@ -3,7 +3,7 @@
 //
 // Each message gets a timestamp here. Without one, kafkajs gives a message a new timestamp
 // in each attempt, and a retry looks like a new, equal message.
-const { Kafka, logLevel, Partitioners, CompressionTypes, CompressionCodecs } = require('kafkajs')
+const { Kafka, logLevel, Partitioners, CompressionTypes, CompressionCodecs, ConfigResourceTypes } = require('kafkajs')
 const lz4 = require('lz4-napi')
 const readline = require('readline')
 
@@ -110,6 +110,21 @@ async function group(bootstrap, topic) {
   await ended
 }
 
+/**
+ * @param {string} bootstrap
+ * @param {string} topic
+ * @returns {Promise<void>}
+ */
+async function admin(bootstrap, topic) {
+  const client = new Kafka({ brokers: [bootstrap], logLevel: logLevel.NOTHING }).admin() // its log would go to the output
+  await client.connect()
+  console.log('listed', (await client.listTopics()).includes(topic))
+  console.log('brokers', (await client.describeCluster()).brokers.length)
+  const { resources } = await client.describeConfigs({ resources: [{ type: ConfigResourceTypes.TOPIC, name: topic }] })
+  console.log('policy', resources[0].configEntries.find(e => e.configName === 'cleanup.policy').configValue)
+  await client.disconnect()
+}
+
 async function click(bootstrap, topic, workers) {
   let ended = false
   process.stdin.on('end', () => { ended = true }).resume()
@@ -152,5 +167,5 @@ async function consume(bootstrap, topic, count) {
 const version = async () => console.log(require('kafkajs/package.json').version)
 
 const [command, ...args] = process.argv.slice(2)
-// The zstd codec keeps node running, so the program must exit explicitly.
-;({ produce, consume, click, defaults, group, version })[command](...args).then(() => process.exit(0), e => { console.error(e); process.exit(1) })
+// The zstd codec keeps node running, so the program must exit explicitly. Its output must be written first.
+;({ produce, consume, click, defaults, group, admin, version })[command](...args).then(() => process.stdout.write('', () => process.exit(0)), e => { console.error(e); process.exit(1) })

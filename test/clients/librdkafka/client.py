@@ -14,6 +14,7 @@ from confluent_kafka import (
     libversion,
     version,
 )
+from confluent_kafka.admin import AdminClient, ConfigResource
 
 
 def connection(bootstrap):
@@ -98,6 +99,14 @@ def group(bootstrap: str, topic: str) -> None:
     consumer.close()
 
 
+def admin(bootstrap: str, topic: str) -> None:
+    client = AdminClient(connection(bootstrap))
+    say(f"listed {str(topic in client.list_topics().topics).lower()}")
+    say(f"brokers {len(client.describe_cluster().result().nodes)}")
+    (settings,) = client.describe_configs([ConfigResource("topic", topic)]).values()
+    say(f"policy {settings.result()['cleanup.policy'].value}")
+
+
 def click(bootstrap, topic, workers):
     ended = threading.Event()
 
@@ -146,5 +155,5 @@ def tell_version():
     print(f"{version() if isinstance(version(), str) else version()[0]}, librdkafka {libversion()[0]}")
 
 
-commands = {"produce": produce, "consume": consume, "click": click, "defaults": defaults, "group": group, "version": tell_version}
+commands = {"produce": produce, "consume": consume, "click": click, "defaults": defaults, "group": group, "admin": admin, "version": tell_version}
 commands[sys.argv[1]](*sys.argv[2:])

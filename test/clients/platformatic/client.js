@@ -4,7 +4,7 @@
 // Each message gets a timestamp here, so that a retry is equal to the original.
 import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
-import { Consumer, MessagesStreamModes, Producer, stringDeserializers, stringSerializers } from '@platformatic/kafka'
+import { Admin, ConfigResourceTypes, Consumer, MessagesStreamModes, Producer, stringDeserializers, stringSerializers } from '@platformatic/kafka'
 
 // The most messages in one send. There is only one send at a time, since the tests check the
 // order.
@@ -69,8 +69,22 @@ async function consume(bootstrap, topic, count) {
   await consumer.close(true)
 }
 
+/**
+ * @param {string} bootstrap
+ * @param {string} topic
+ * @returns {Promise<void>}
+ */
+async function admin(bootstrap, topic) {
+  const client = new Admin({ clientId: 'admin', bootstrapBrokers: [bootstrap] })
+  console.log('listed', (await client.listTopics()).includes(topic))
+  console.log('brokers', (await client.metadata({ topics: [topic] })).brokers.size)
+  const [{ configs }] = await client.describeConfigs({ resources: [{ resourceType: ConfigResourceTypes.TOPIC, resourceName: topic }] })
+  console.log('policy', configs.find(c => c.name === 'cleanup.policy').value)
+  await client.close()
+}
+
 const installed = new URL('node_modules/@platformatic/kafka/package.json', import.meta.url)
 const version = async () => console.log(JSON.parse(readFileSync(installed)).version)
 
 const [command, ...args] = process.argv.slice(2)
-;({ produce, consume, version })[command](...args).then(() => process.exit(0), e => { console.error(reason(e)); process.exit(1) })
+;({ produce, consume, admin, version })[command](...args).then(() => process.stdout.write('', () => process.exit(0)), e => { console.error(reason(e)); process.exit(1) })

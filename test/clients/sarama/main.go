@@ -12,7 +12,7 @@ import (
 )
 
 func main() {
-	if !lines.Defaults(defaults, group) {
+	if !lines.Admin(admin) && !lines.Defaults(defaults, group) {
 		lines.Main("github.com/IBM/sarama", produce, consume, click)
 	}
 }
