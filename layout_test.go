@@ -107,7 +107,7 @@ var allowed = map[string]string{
 	"proxy/internal/conn/relay/pacing":    "",
 	"proxy/internal/ids/keyed":            "filling firstwrite pace kafkalog refill identity journal keys keystore match receipts records replay stats topics upstream originals",
 	"proxy/internal/ids/keyed/firstwrite": "keys",
-	"proxy/internal/ids/keying":           "ask backoff compared counts deadletter dedup fields frame identity keyed keys keystore kafkalog lockstep notices receipts passthrough records refill replay resolve resolver roster stamp stats step topics turn upstream windows writer core originals",
+	"proxy/internal/ids/keying":           "ask backoff compared counts deadletter dedup fields frame identity keyed keys kafkalog lockstep notices receipts passthrough records refill replay resolve resolver roster stamp stats step topics turn upstream windows writer core originals",
 	"proxy/internal/ids/passthrough":      "ask backoff keyed keys kafkalog notices records resolver step upstream",
 	"proxy/internal/produce":              "ask counts dedup frame journal keyed keying match notices receipts peer retries roster stamping stats step topics tracking upstream windows writers core writer kafkalog",
 	"proxy/internal/produce/ask":          "backoff endpoint kafkalog lockstep notices step topics upstream writer",

@@ -7,13 +7,12 @@ import (
 
 // Waiting measures waits for something, in periods that end with Take. The zero value is ready for use.
 type Waiting struct {
-	mu         sync.Mutex
-	period     uint64
-	waiters    int
-	old        int           // those of them that have begun in an earlier period
-	total      time.Duration // up to since
-	since      time.Time
-	wasTooLong bool
+	mu      sync.Mutex
+	period  uint64
+	waiters int
+	old     int           // those of them that have begun in an earlier period
+	total   time.Duration // up to since
+	since   time.Time
 }
 
 // Begin records a wait, which lasts until end is called.
@@ -34,13 +33,6 @@ func (w *Waiting) Begin() (end func()) {
 	}
 }
 
-// NoteTooLong records that a wait was given up.
-func (w *Waiting) NoteTooLong() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.wasTooLong = true
-}
-
 func (w *Waiting) advance() {
 	now := time.Now()
 	if w.waiters > 0 {
@@ -49,14 +41,13 @@ func (w *Waiting) advance() {
 	w.since = now
 }
 
-// Take ends a period. It returns for how long anybody has waited in it, and whether one wait has lasted through all of it, or
-// was given up.
+// Take ends a period. It returns for how long anybody has waited in it, and whether one wait has lasted through all of it.
 func (w *Waiting) Take() (total time.Duration, isAnyLong bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.advance()
-	total, isAnyLong = w.total, w.old > 0 || w.wasTooLong
-	w.total, w.old, w.wasTooLong = 0, w.waiters, false
+	total, isAnyLong = w.total, w.old > 0
+	w.total, w.old = 0, w.waiters
 	w.period++
 	return total, isAnyLong
 }

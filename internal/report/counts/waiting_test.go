@@ -20,8 +20,6 @@ func TestShortWaitsDoNotHideALongOne(t *testing.T) {
 		check("in its first period", time.Second, false)
 		check("in the next", time.Second, true)
 		end()
-		w.NoteTooLong()
-		check("after one was given up", 0, true)
 		check("at rest", 0, false)
 	})
 }

@@ -114,16 +114,7 @@ type permit struct {
 
 // enter waits until a pipeline of so many commands may begin. Unless it fails, the caller must call leave.
 func (s *backend) enter(ctx context.Context, kind work, size int) (*permit, error) {
-	if isOverdue(ctx, 0) {
-		return nil, ErrOverdue
-	}
-	began := time.Now()
-	p, err := s.enterLane(ctx, s.lanes.of(kind, size), size)
-	if err == nil && isOverdue(ctx, time.Since(began)) {
-		p.leave()
-		return nil, ErrOverdue
-	}
-	return p, err
+	return s.enterLane(ctx, s.lanes.of(kind, size), size)
 }
 
 func (s *backend) enterLane(ctx context.Context, l *lane, size int) (*permit, error) {

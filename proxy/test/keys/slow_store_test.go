@@ -10,7 +10,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
@@ -127,30 +126,27 @@ func TestRetriesGiveASlowStoreNoMoreWork(t *testing.T) {
 	way.SetRate(1e9)
 }
 
-// Three batches queue behind a long claim. One client has two of them, and gives up on the first. The other client never gives up.
-func TestAClientThatHasTimedOutIsAnsweredInTime(t *testing.T) {
+// A client's batches queue behind a long claim, and it gives up on its first connection. An error for its next batch would let the
+// later ones overtake it, since the client has no idempotence.
+func TestAClientThatHasTimedOutKeepsItsOrder(t *testing.T) {
 	t.Parallel()
 	way := redis.Limit(t, redis.Start(t).Addr, 100)
-	r := NewRig(t, Sharing(t, &redis.Server{Addr: way.Addr}), Patient, func(c *proxy.Config) { c.Keys.Forward, c.MemoryBudget = true, 64<<20 })
+	r := NewRig(t, Sharing(t, &redis.Server{Addr: way.Addr}), Patient, func(c *proxy.Config) { c.MemoryBudget = 64 << 20 })
 	send := func(name string, b Batch) (c *Client, code func() int16) {
 		c, request := r.DialAs(t, r.Addr().String(), name), ProduceRequest(9, -1, b)
-		request.TimeoutMillis = 6000
+		request.TimeoutMillis = 1000
+		inFlight := r.InFlight()
 		id := c.Send(request)
-		time.Sleep(time.Second) // so that they queue in this order, and for long enough
+		Eventually(t, "it is read", func() bool { return r.InFlight() > inFlight })
 		return c, func() int16 { return AnswersOf(c.Receive(request, id))[0].Code }
 	}
 	send("first", backlogOf(0, 20_000))
 	Eventually(t, "the claim has begun", func() bool { return way.Commands.Load() > 200 })
 	gone, _ := send("hasty", backlogOf(1, 600))
-	_, patient := send("patient", backlogOf(2, 20_000))
-	Eventually(t, "it is read", func() bool { return r.InFlight() == 3 })
-	_, hasty := send("hasty", backlogOf(3, 600))
+	_, next := send("hasty", backlogOf(3, 600))
 	gone.Conn.Close()
-	time.Sleep(3 * time.Second)
+	time.Sleep(3 * time.Second) // much longer than the requests' timeout
 	way.SetRate(1e9)
-	Expect(t, "the hasty client", hasty(), wire.RequestTimedOut)
-	Expect(t, "the patient client", patient(), 0)
-	Expect(t, "records", r.Direct(t).Ends(4)[1:], []int64{0, 20_000, 0})
-	_, retry := send("hasty", backlogOf(3, 600))
-	Expect(t, "its retry", retry(), 0)
+	Expect(t, "the next batch", next(), 0)
+	Expect(t, "its records", r.Direct(t).End(3), 600)
 }

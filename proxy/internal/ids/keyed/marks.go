@@ -180,7 +180,7 @@ func (s *sharedStore) readMarks(ctx context.Context, all []*Batch) error {
 		switch {
 		case err == nil:
 			kb.sharedMarks[queries[i].RecordKey] = queries[i].Mark
-		case !s.k.Forward && !kb.Acks0, ctx.Err() != nil, err == keystore.ErrOverdue:
+		case !s.k.Forward && !kb.Acks0, ctx.Err() != nil:
 			return err
 		case kb.Compacted: // a duplicate is better than a wrong last value
 			kb.sharedMarks[queries[i].RecordKey] = replay.Mark{Open: restoredToken, By: replay.Stamp{ProducerID: -1}}

@@ -43,7 +43,7 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 	}
 	err = s.server.Claim(ctx, claims)
 	isDown := err != nil
-	if isDown && (!s.k.Forward || ctx.Err() != nil || err == keystore.ErrOverdue) {
+	if isDown && (!s.k.Forward || ctx.Err() != nil) {
 		for i, kb := range all {
 			kb.Claimed = claims[i].Unsure
 		}

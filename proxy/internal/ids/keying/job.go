@@ -36,9 +36,8 @@ type job struct {
 	slots      []keys.Slot // those that it has reserved
 	hasNewSlot bool        // nothing is claimed for the last of them yet
 
-	waitsSince time.Time     // when it first waited for its topic's ids
-	queued     time.Duration // how long it has queued for the shared store
-	attempt    *attempt      // nil unless others may wait for it
+	waitsSince time.Time // when it first waited for its topic's ids
+	attempt    *attempt  // nil unless others may wait for it
 
 	isInTurn bool         // it has a verdict whose end the store has not heard of
 	outcome  turn.Outcome // of the current turn

@@ -47,7 +47,6 @@ type Config struct {
 	comparisons         sync.Map      // a *comparedSoFar for each comparison
 	acknowledgedBatches stats.Counted // of idempotent producers; see noteSequences
 	history             ruleHistory
-	timedOut            timedOutClients
 	attempts            attempts
 }
 

@@ -27,7 +27,7 @@ func (s *Step) lookUp(jobs ...*job) error {
 		batches[n] = j.kb
 	}
 	defer s.awaitStore()()
-	unchecked, err := s.store.Prepare(s.storeContext(jobs), batches, func() {})
+	unchecked, err := s.store.Prepare(s.client.Ctx, batches, func() {})
 	s.claimFailed.Store(err != nil)
 	s.cfg.Stats.KeysUnchecked.Add(uint64(unchecked))
 	for _, j := range jobs {

@@ -35,7 +35,7 @@ func (s *Step) prepareReplays(jobs ...*job) error {
 		}
 	}
 	defer s.awaitStore()()
-	return s.cfg.Keys.PrepareReplays(s.storeContext(jobs), all)
+	return s.cfg.Keys.PrepareReplays(s.client.Ctx, all)
 }
 
 // NoteWritten is called for each stored part under a rule.
