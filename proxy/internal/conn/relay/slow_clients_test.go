@@ -1,9 +1,11 @@
 package relay_test
 
 import (
+	"context"
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/tap"
 	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // A client that closes its half of the connection and reads no answers must not block others.
@@ -84,34 +87,42 @@ func TestHalfClosedClientHasItsSuccess(t *testing.T) {
 	Expect(t, "the next equal message", r.Dial(t).Produce(req), []Answer{{0, 0, 1}})
 }
 
-// The broker can't be reached for a while. Meanwhile a client gives up on an old value,
-// connects again, and writes a newer one. The old value must not be stored behind it.
+// A client's connection to the broker breaks, and no new one can be made for a while. The client gives up on an old value,
+// and writes a newer one over a connection that still works. The old value must not be stored behind it.
 func TestOldValueIsNotStoredBehindANewerOne(t *testing.T) {
 	t.Parallel()
 	broker := NewBroker(t)
-	var down, seen atomic.Bool
+	var cutsNext, isDown atomic.Bool
+	var refused atomic.Int32
 	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-		if down.Load() {
-			if x.Key == kmsg.Produce {
-				seen.Store(true)
-			}
+		if x.Key == kmsg.Produce && cutsNext.Swap(false) {
+			isDown.Store(true)
 			x.Cut()
 		}
 		x.Pass()
 	}))
-	r := NewRigBefore(t, broker, []string{addr})
-	newer := r.Dial(t) // to the broker's own address, which still works
-	r.BrokerAddr = r.Addr().String()
-	c := r.Dial(t)
+	// The writer would find the broker's own address. So each address leads to the tap.
+	network := func(ctx context.Context, _ string) (net.Conn, error) {
+		if isDown.Load() {
+			refused.Add(1)
+			return nil, syscall.ECONNREFUSED
+		}
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	}
+	r := StartRig(t, upstream.Config{Brokers: broker.ListenAddrs(), Network: network}, broker)
+	r.Network = nil
+	c, newer := r.Dial(t), r.Dial(t)
 	Expect(t, "first", c.Produce(ProduceRequest(9, 1, Plain(0, "x", 1))), []Answer{{0, 0, 0}})
-	down.Store(true)
+	Expect(t, "another partition", newer.Produce(ProduceRequest(9, 1, Plain(1, "y", 1))), []Answer{{1, 0, 0}})
+
+	cutsNext.Store(true)
 	c.Send(ProduceRequest(9, 1, Plain(0, "a", 2)))
-	Eventually(t, "the old value is on its way", seen.Load)
-	r.Logged(t, "the upstream connection broke")
+	Eventually(t, "the writer has tried again and again", func() bool { return refused.Load() >= 3 })
+	Expect(t, "log while the broker is out of reach", r.Direct(t).Values(), "x")
 	c.Conn.Close()
 	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == 1 })
 	Expect(t, "newer value", newer.Produce(ProduceRequest(9, 1, Plain(0, "b", 3)))[0].Code, 0)
-	down.Store(false)
+	isDown.Store(false)
 	r.AwaitSessions(t, 1)
 	Expect(t, "log", newer.Values(), "xab")
 }
