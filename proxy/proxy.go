@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -55,6 +57,10 @@ type Config struct {
 	FrameTimeout   time.Duration // how long a frame may stay half-sent
 	MaxIdle        time.Duration // how long a client connection may stay idle; 0 = no limit
 	GiveUp         time.Duration // how long Oncegate tries to repair a connection, or waits for a response after its client has gone
+
+	// AwaitFirstRequest gives a new connection MaxIdle for its first request, while less than half of MaxConnections
+	// are open. Otherwise it has FrameTimeout.
+	AwaitFirstRequest bool
 
 	// Credentials holds the users that clients may log in as; nil if clients need not log in
 	// to Oncegate.
@@ -259,6 +265,9 @@ func (p *Proxy) relayConfig() *relay.Config {
 		Listeners:    p.listeners,
 		Produce:      steps.InitSteps(),
 		Login:        &login.Config{Credentials: c.Credentials, AdminRequests: c.AdminRequests, Dialer: c.Dialer, Cluster: c.Cluster, Jitter: c.Jitter},
+	}
+	if c.AwaitFirstRequest {
+		r.Crowd = int64(cmp.Or((c.MaxConnections+1)/2, math.MaxInt))
 	}
 	if c.Journal != nil {
 		r.Journal = c.Journal.Chunk

@@ -262,6 +262,8 @@ func proxyConfig(cfg *config.Config, dialer *upstream.Dialer, cluster *upstream.
 		InDoubtTTL:     cfg.InDoubtTTL,
 		Keys:           keyConfig(cfg, log),
 		Log:            log,
+
+		AwaitFirstRequest: cfg.AwaitsFirstRequest(),
 	}
 }
 

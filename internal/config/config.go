@@ -73,7 +73,7 @@ type Config struct {
 	MaxConnections     int           `env:"MAX_CONNECTIONS" envDefault:"10000" min:"1" max:"1000000" doc:"how many client connections may be open at a time; each remote machine gets at most half of them"`
 	MaxFrameBytes      Bytes         `env:"MAX_FRAME_BYTES" envDefault:"100MiB" min:"1024" max:"2147483647" doc:"the largest request that is accepted, like a broker's socket.request.max.bytes"`
 	MemoryBudgetBytes  Bytes         `env:"MEMORY_BUDGET_BYTES" envDefault:"256MiB" min:"1024" max:"1099511627776" doc:"memory for requests in flight; when it is used up, new requests wait; a larger request goes alone; the default is [less under a memory limit](../operating.md#size-it)"`
-	FrameTimeout       time.Duration `env:"FRAME_TIMEOUT" envDefault:"30s" doc:"how long a client may take to send a request, also the first one on a new connection"`
+	FrameTimeout       time.Duration `env:"FRAME_TIMEOUT" envDefault:"30s" doc:"how long a client may take to send a request; a new connection also has only this long to begin, if you set this or half of MAX_CONNECTIONS are open"`
 	ConnectionsMaxIdle time.Duration `env:"CONNECTIONS_MAX_IDLE" envDefault:"10m" doc:"how long a client connection may stay idle, like a broker's connections.max.idle.ms"`
 
 	DedupCacheBytes Bytes         `env:"DEDUP_CACHE_BYTES" envDefault:"64MiB" min:"65536" max:"1099511627776" doc:"memory for remembering [idle producers](#idle-producers); the default is [less under a memory limit](../operating.md#size-it)"`
@@ -129,4 +129,10 @@ type Config struct {
 
 	extraTokenCAs bool // the CAs in UpstreamSASLOAuthCAFile are trusted in addition to the system's
 	fitted        bool // FitMemory has lowered the defaults
+
+	isFrameTimeoutSet bool
 }
+
+// AwaitsFirstRequest reports whether a new connection may stay silent as long as an idle one. Whoever has set FRAME_TIMEOUT
+// may rely on it for the first request, too.
+func (c *Config) AwaitsFirstRequest() bool { return !c.isFrameTimeoutSet }

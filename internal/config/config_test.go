@@ -219,6 +219,11 @@ func TestDefaultsAreSafe(t *testing.T) {
 			t.Errorf("%s=%d is no limit", name, limit)
 		}
 	}
+	for given, awaits := range map[string]bool{"FRAME_TIMEOUT=": true, "FRAME_TIMEOUT=30s": false} {
+		if c, _, _ := Load([]string{"UPSTREAM_BROKERS=a:1", given}); c.AwaitsFirstRequest() != awaits {
+			t.Errorf("with %s, the first request is awaited: %t", given, !awaits)
+		}
+	}
 	if _, _, err := Load([]string{"UPSTREAM_BROKERS=a:1", "FRAME_TIMEOUT=0s"}); err == nil {
 		t.Error("FRAME_TIMEOUT=0s takes the limit away, and is accepted")
 	}

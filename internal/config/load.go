@@ -91,6 +91,7 @@ func (c *Config) derive(values map[string]string) {
 			}
 		}
 	}
+	c.isFrameTimeoutSet = values["FRAME_TIMEOUT"] != ""
 	if c.UpstreamSASLAWSRegion == "" {
 		c.UpstreamSASLAWSRegion = values["AWS_REGION"]
 	}

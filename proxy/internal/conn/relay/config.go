@@ -31,6 +31,9 @@ type Config struct {
 	Jitter                func(time.Duration) time.Duration
 	Neighbour             func(net.Conn) (peer.End, bool) // see peer.Neighbour
 
+	// Crowd is the number of open connections from which a first request has to come within FrameTimeout.
+	Crowd int64
+
 	Budget *budget.Budget // memory for requests in flight
 	Room   *budget.Budget // memory for responses that are read as a whole; see NewRoom
 	// Journal returns the memory that requests with stamps are read into. It is nil if there is no journal.

@@ -47,3 +47,37 @@ func TestIdleConnectionsAreClosed(t *testing.T) {
 		busy.Ask(versions)
 	})
 }
+
+// A client may connect long before its first request, as with a broker. In a flood, such connections end early.
+func TestSilentConnectionWaitsUnlessManyAreOpen(t *testing.T) {
+	t.Parallel()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig(func(c *proxy.Config) {
+			c.AwaitFirstRequest, c.MaxConnections, c.MaxIdle, c.FrameTimeout = true, 9, time.Minute, 2*time.Second
+		})
+		closedAfter := func(c *Client) time.Duration {
+			started := time.Now()
+			c.Conn.SetDeadline(time.Time{})
+			c.Conn.Read(make([]byte, 1))
+			return time.Since(started)
+		}
+		late, halfSent := r.Dial(t), r.Dial(t)
+		r.Dial(t)
+		r.Dial(t)
+		halfSent.Conn.Write([]byte{0, 0})
+		Expect(t, "a half-sent frame", closedAfter(halfSent), r.Config.FrameTimeout)
+		time.Sleep(50 * time.Second)
+		late.Conn.SetDeadline(time.Time{})
+		late.Ask(kmsg.NewPtrApiVersionsRequest())
+		r.AwaitSessions(t, 1) // the other two are idle
+
+		flood := r.Dial(t)
+		for range 3 {
+			r.Dial(t)
+		}
+		if took := closedAfter(flood); took > 3*r.Config.FrameTimeout {
+			t.Errorf("with 5 of 9 connections open, a silent one is closed only after %v", took)
+		}
+		late.Ask(kmsg.NewPtrApiVersionsRequest())
+	})
+}

@@ -103,14 +103,16 @@ type quiet struct {
 	since int64
 }
 
-// isIdle reports whether a client has been quiet for too long; mu is held. A connection that
-// has sent no request yet gets less time, since clients introduce themselves at once.
+// isIdle reports whether a client has been quiet for too long; mu is held.
+//
+// Some clients connect long before their first request, and never connect again. A broker waits for them as for any idle
+// client. But a flood of such connections must not lock others out, so they get less time once many are open.
 func (s *Session) isIdle(now int64) bool {
 	if s.reads == 0 || s.reads != s.quiet.reads || s.pending.size > 0 || s.serving {
 		s.quiet = quiet{s.reads, now}
 	}
 	limit := s.cfg.MaxIdle
-	if s.reads == 1 {
+	if s.reads == 1 && s.cfg.Stats.Connections.Load() >= s.cfg.Crowd {
 		limit = min(limit, s.cfg.FrameTimeout)
 	}
 	return limit > 0 && now-s.quiet.since > int64(limit)
