@@ -25,6 +25,7 @@ var releases = []string{
 	"3e18bd91", // 0.6.0
 	firstWithBookmarks,
 	"db18fc32", // 0.8.0
+	firstWithDecisions,
 }
 
 // firstWithKeys is the first release that has rules, a shared store and accounts. Its rules have no options.
