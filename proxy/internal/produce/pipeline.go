@@ -45,6 +45,7 @@ type Config struct {
 	ConnGeneration *atomic.Uint64 // see writer.Config
 
 	doubts   stamping.Doubts
+	left     stamping.Left
 	writer   writer.Config
 	ask      ask.Config
 	tracking tracking.Config
@@ -58,7 +59,7 @@ func (c *Config) InitSteps() *Config {
 	c.tracking = tracking.Config{Common: c.Common, Windows: c.Windows}
 	c.stamping = stamping.Config{
 		Common: c.Common, Stamp: c.Stamp, Except: c.StampExcept, RaiseAcks0: c.RaiseAcks0,
-		Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts,
+		Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts, Left: &c.left,
 	}
 	c.doubts.MaxBytes, c.doubts.MaxAge = c.MemoryBudget/8, c.GiveUp
 	c.writer.Common, c.writer.ConnGeneration = c.Common, c.ConnGeneration
@@ -75,7 +76,10 @@ func (c *Config) Recover(ctx context.Context, known *topics.Table, recovered rec
 }
 
 // Sweep must be called once a second.
-func (c *Config) Sweep(now time.Time) { c.doubts.Sweep(now) }
+func (c *Config) Sweep(now time.Time) {
+	c.doubts.Sweep(now)
+	c.left.Sweep(now.Add(-c.GiveUp))
+}
 
 // Pipeline takes the Produce requests of one connection through the steps.
 type Pipeline struct {

@@ -1,6 +1,7 @@
 package writer
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 	"github.com/oncegate/oncegate/proxy/internal/report/roster"
+	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
 // This file is about the client: it may have to wait, and it may go.
@@ -236,10 +238,14 @@ func (s *Set) Settle() {
 	}
 }
 
-// isStuck reports whether a writer's leader is overdue, or not reached yet.
+// isStuck reports whether a writer's leader is overdue, or not reached yet. A job gets more time. If it were cut short, its ids
+// would stay pending, and their retry would need several more round trips.
 func (w *Writer) isStuck(now int64) bool {
-	isAsking := w.job != nil && w.job.askedAt != 0
-	return w.core.IsOverdue(now) || isAsking && w.silence(now) >= int64(silentAfter) || w.troubleSince != 0 || w.isConnecting()
+	isOverdue := w.core.IsOverdue(now)
+	if w.job != nil {
+		isOverdue = w.silence(now) >= int64(silentAfter)
+	}
+	return isOverdue || w.troubleSince != 0 || w.isConnecting()
 }
 
 // Hurry is called while another connection of the client waits for a partition. If this connection is closed, and its
@@ -249,6 +255,31 @@ func (s *Set) Hurry(at topics.Partition) {
 		s.awaitsEnd = s.awaitsEnd || s.gone
 		if w := s.writers[at]; w != nil && s.gone && w.acks0Parts == 0 && w.isStuck(s.cfg.Clock.Now()) {
 			s.abandon()
+		}
+	})
+}
+
+// OldestBatch returns a copy of the oldest batch under a rule that a partition still has, or nil. Any goroutine may call it.
+func (s *Set) OldestBatch(at topics.Partition) []byte {
+	s.conn.Lock()
+	defer s.conn.Unlock()
+	if w := s.writers[at]; w != nil {
+		for _, p := range w.core.Parts() {
+			if p.Origin == core.Filtered {
+				return bytes.Clone(p.Of.Batch)
+			}
+		}
+	}
+	return nil
+}
+
+// DropUnsent is called when the client of a closed connection sends a partition's parts again over another. They fail, once
+// the job or the batches in flight are done. Any goroutine may call it.
+func (s *Set) DropUnsent(at topics.Partition) {
+	s.change(func() {
+		if w := s.writers[at]; w != nil && s.gone && w.acks0Parts == 0 {
+			w.isOvertaken = true
+			s.markReady(w)
 		}
 	})
 }

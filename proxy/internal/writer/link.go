@@ -183,7 +183,7 @@ func (l *link) end() {
 	}
 	for _, w := range slices.Clone(s.busy) {
 		if w.link == l && !l.isOpen {
-			s.seek(w, lost, true, now)
+			s.noteUnreachable(w, now)
 		}
 		s.markReady(w)
 	}

@@ -155,6 +155,19 @@ func (s *Set) seek(w *Writer, a wire.PartitionResponse, isLost bool, now int64) 
 	}
 }
 
+// noteUnreachable is called when a writer can't connect to its broker.
+//
+// A failing writer passes each error on at once. But this is no broker's error, and with Kafka alone, the client could not
+// even send. So its connection is closed. Otherwise it would use up its retries, and never look for another leader. After 26
+// such errors, librdkafka's idempotent producer can end for good.
+func (s *Set) noteUnreachable(w *Writer, now int64) {
+	if w.core.IsFailing() && w.core.Retries && !s.hasAcks0.Load() {
+		s.abandon()
+		return
+	}
+	s.seek(w, lost, true, now)
+}
+
 func (s *Set) addrOf(l *link) string {
 	if l.isHome {
 		return s.client.Endpoint.Addr()

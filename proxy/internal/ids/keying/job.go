@@ -130,6 +130,7 @@ func (j *job) begin() (needsTurns bool, err error) {
 	}
 	kb.ReusesProducerID = j.cfg.reusesProducerID(kb)
 	j.kb = kb
+	j.spareLetters()
 	return true, nil
 }
 

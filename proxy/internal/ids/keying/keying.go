@@ -50,12 +50,15 @@ type Config struct {
 	attempts            attempts
 }
 
-// Receipts recognises the retries of values that have no id. Package stamping implements it.
+// Receipts recognises retries by their content. Package stamping implements it.
 type Receipts interface {
 	// InSlot is called before a part's records go into a slot. written has them, unless all do.
 	InSlot(part *writer.Part, written []byte)
 	// OutOfSlot is called if they are not stored there.
 	OutOfSlot(*writer.Part)
+	// FinishedBefore returns for each of a part's records whether it was stored or got its letter in an attempt that the client has
+	// left. It may return nil for none.
+	FinishedBefore(*writer.Part) []bool
 }
 
 // Step handles the batches of one connection. The goroutine that reads the requests calls ChooseRules and ReadIDs. The
@@ -79,7 +82,8 @@ type Step struct {
 	claimFailed atomic.Bool // the last lookup has failed; see waitsForStore
 	jobCount    atomic.Uint64
 	mu          sync.Mutex
-	slotOwners  map[keys.Slot]*job         // the running jobs, by the slots that they have reserved
+	slotOwners  map[keys.Slot]*job // the running jobs, by the slots that they have reserved
+	refusing    refusing
 	askedEnds   recent.Map[uint32, uint32] // see neighbours; by the topic's handle
 }
 
@@ -152,7 +156,7 @@ func (s *Step) ReadIDs(p *step.Request) error {
 		case errors.Is(err, ask.Forbidden): // it must not change a producer's state, since it could name another client's producer id
 			b.RespondLocally(step.Failure(wire.TopicAuthorizationFailed))
 		case err != nil:
-			s.refuse(p, i, s.codeFor(err, s.report.topicOf(part)))
+			s.refuse(p, i, s.spareRetries(s.codeFor(err, s.report.topicOf(part)), isIdempotent(part)))
 		case kb == nil && b.Disposition == step.Local:
 			s.recordSequence(part, rule)
 		case kb != nil:

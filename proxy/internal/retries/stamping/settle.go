@@ -76,6 +76,9 @@ func (s *Step) Settle(part *writer.Part) {
 	if part.Origin != core.Filtered {
 		s.watchAcknowledged(part)
 	}
+	if b.Rule != nil {
+		s.noteLeft(part)
+	}
 	if part.Skipped < part.Header().RecordCount {
 		s.acknowledge(st, part.WrittenAt, part.Batch)
 	}

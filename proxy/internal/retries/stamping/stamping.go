@@ -41,6 +41,7 @@ type Config struct {
 	Writers    *writers.Table
 	Ends       *peer.Watch
 	Doubts     *Doubts
+	Left       *Left
 }
 
 // Step handles the batches of one connection.
