@@ -118,7 +118,7 @@ var allowed = map[string]string{
 	"proxy/internal/report/roster":        "dedup",
 	"proxy/internal/report/stopwatch":     "clock stats step",
 	"proxy/internal/retries/receipts":     "frame journal kafkalog records resolve resolver retries stamp upstream",
-	"proxy/internal/retries/stamping":     "ask counts frame journal kafkalog match notices receipts peer records resolver retries stamp stats step topics upstream writers backoff core endpoint writer",
+	"proxy/internal/retries/stamping":     "dedup ask counts frame journal kafkalog match notices receipts peer records resolver retries stamp stats step topics upstream writers backoff core endpoint writer",
 	"proxy/internal/retries/writers":      "dedup topics",
 	"proxy/internal/track/tracking":       "ask dedup kafkalog notices records step topics upstream windows",
 	"proxy/internal/track/windows":        "dedup",
