@@ -4,7 +4,7 @@ const aboutRetries Section = "Retries"
 
 // FailingConsumers can't read the empty batches that Kafka's cleaner keeps for producer ids. ConsumersPage has the details.
 const (
-	FailingConsumers = "kafkajs, kafka-go, or an older sarama or kafka-python"
+	FailingConsumers = "kafkajs, kafka-go, rskafka, or an older sarama or kafka-python"
 	ConsumersPage    = "docs/compacted.md#consumers-that-stop"
 )
 
