@@ -197,8 +197,8 @@ func liesBehind(x, y *message, replaced bool) bool {
 // replaced reports whether a message with an id was retried, and its row has a later one without an id. A second
 // copy of the first would be a duplicate that changes no last value.
 func replaced(m *message, row []*message) bool {
-	return m.hasID() && slices.ContainsFunc(row, func(later *message) bool {
-		return later.place > m.place && !later.hasID() && len(m.tries) > 1
+	return len(m.tries) > 1 && m.hasID() && slices.ContainsFunc(row, func(later *message) bool {
+		return later.place > m.place && !later.hasID()
 	})
 }
 
