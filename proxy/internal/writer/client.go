@@ -1,7 +1,6 @@
 package writer
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 	"github.com/oncegate/oncegate/proxy/internal/report/roster"
-	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
 // This file is about the client: it may have to wait, and it may go.
@@ -255,31 +253,6 @@ func (s *Set) Hurry(at topics.Partition) {
 		s.awaitsEnd = s.awaitsEnd || s.gone
 		if w := s.writers[at]; w != nil && s.gone && w.acks0Parts == 0 && w.isStuck(s.cfg.Clock.Now()) {
 			s.abandon()
-		}
-	})
-}
-
-// OldestBatch returns a copy of the oldest batch under a rule that a partition still has, or nil. Any goroutine may call it.
-func (s *Set) OldestBatch(at topics.Partition) []byte {
-	s.conn.Lock()
-	defer s.conn.Unlock()
-	if w := s.writers[at]; w != nil {
-		for _, p := range w.core.Parts() {
-			if p.Origin == core.Filtered {
-				return bytes.Clone(p.Of.Batch)
-			}
-		}
-	}
-	return nil
-}
-
-// DropUnsent is called when the client of a closed connection sends a partition's parts again over another. They fail, once
-// the job or the batches in flight are done. Any goroutine may call it.
-func (s *Set) DropUnsent(at topics.Partition) {
-	s.change(func() {
-		if w := s.writers[at]; w != nil && s.gone && w.acks0Parts == 0 {
-			w.isOvertaken = true
-			s.markReady(w)
 		}
 	})
 }

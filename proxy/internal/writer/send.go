@@ -91,10 +91,6 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	if w.job != nil && w.job.failure != nil {
 		return false
 	}
-	if w.isOvertaken && w.core.Need() == core.Filter {
-		s.fail(w, lost)
-		return false
-	}
 	l := s.linkFor(w)
 	if l == nil {
 		return false

@@ -200,7 +200,6 @@ type Writer struct {
 	// brokenSearches counts the searches since the last result that have failed without a change of the leader.
 	brokenSearches int
 	hasRule        bool // it has had a job
-	isOvertaken    bool // see DropUnsent
 	// holds has the client's older connections that must finish first; see Hold. Nothing is sent until it is empty.
 	holds []*Set
 	lag   lag

@@ -103,28 +103,19 @@ func TestARetryGetsNoLettersForWhatItsLeftAttemptHasFinished(t *testing.T) {
 	}
 }
 
-// In the control, the next connection is another run of a program that exits without waiting.
-func TestARetryDoesNotWaitForTheBacklogThatItsClientHasLeft(t *testing.T) {
+// The broker is slow, but does not hang. Like Java without idempotence, the client sends its last batch again first.
+func TestALeftAttemptIsFinishedInItsOrder(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		next   Batch
-		log    string
-		writes int
-	}{
-		"the retry": {messages(0, "bc", "2 3"), "abc", 2},
-		"control":   {messages(0, "x", "9"), "abcdx", 3},
-	} {
-		t.Run(name, func(t *testing.T) {
-			InBubble(t, func(t *testing.T, b *Bubble) {
-				r, began := newComeback(b), time.Now()
-				r.leave(t, messages(0, "ab", "1 2"), messages(0, "cd", "3 4"))
-				Expect(t, "code", r.Dial(t).Produce(ProduceRequest(9, -1, c.next))[0].Code, 0)
-				Expect(t, "writes before the answer", int(time.Since(began)/(500*time.Millisecond)), c.writes)
-				r.AwaitSessions(t, 1)
-				Expect(t, "log", r.Direct(t).Values(), c.log)
-			})
-		})
-	}
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := newComeback(b)
+		first, second, third := messages(0, "ab", "1 2"), messages(0, "cd", "3 4"), messages(0, "ef", "5 6")
+		r.leave(t, first, second, third)
+		c := r.Dial(t)
+		for _, retry := range []Batch{third, first, second} {
+			Expect(t, "code", c.Produce(ProduceRequest(9, -1, retry))[0].Code, 0)
+		}
+		Expect(t, "log", r.Direct(t).Values(), "abcdef")
+	})
 }
 
 // After an error, the writer passes errors on at once. A broker that is gone must not become an endless row of them.

@@ -47,7 +47,7 @@ func (s *Step) finishDoubts(p *step.Request) error {
 		}
 		at := p.Stamps[i].Place
 		isRetry := sync.OnceValue(func() bool { return !p.Acks0 && s.looksLikeRetry(at, i) })
-		c, err := s.awaitChain(p, i, isRetry)
+		c, err := s.awaitChain(p, at, isRetry)
 		if err != nil {
 			return err
 		}
@@ -85,23 +85,14 @@ func (s *Step) finishDoubts(p *step.Request) error {
 	return nil
 }
 
-// awaitChain takes the chain of batch i's place once no other writer has to finish first. The chain may be empty. Otherwise the
+// awaitChain takes the chain of a place once no other writer has to finish first. The chain may be empty. Otherwise the
 // caller must call finish.
-func (s *Step) awaitChain(p *step.Request, i int, isRetry func() bool) (chain, error) {
-	at := p.Stamps[i].Place
-	var checked []*writer.Set
-	hurry := func(holder *writer.Set) {
-		holder.Hurry(topics.Partition{Topic: at.Topic, Index: at.Partition})
-		if p.Batches[i].Rule != nil && !p.Acks0 && !slices.Contains(checked, holder) {
-			checked = append(checked, holder)
-			s.dropIfLeft(holder, at, i)
-		}
-	}
+func (s *Step) awaitChain(p *step.Request, at stamp.Place, isRetry func() bool) (chain, error) {
 	for pause := time.Millisecond; ; pause = backoff.NextLook(pause) {
 		if err := s.awaitOpenCopies(at); err != nil || s.cfg.Doubts.IsEmpty() {
 			return chain{}, err
 		}
-		if s.mustWaitForHolders(p, at, isRetry, hurry) {
+		if s.mustWaitForHolders(p, at, isRetry) {
 			if err := s.conn.Wait(nil, time.After(pause)); s.client.Ctx.Err() != nil {
 				return chain{}, err
 			}
@@ -195,13 +186,13 @@ func (s *Step) awaitOpenCopies(at stamp.Place) error {
 }
 
 // mustWaitForHolders reports whether another writer has to finish first. A new batch waits only for parts that it
-// would overtake for sure. A retry also waits for those in flight. hurry is called for each of them.
+// would overtake for sure. A retry also waits for those in flight. A holder whose leader is overdue is made to give up.
 //
 // The invariant: when it returns false, no other connection of the client has a chain in this partition, or an unsent part
 // that p could overtake. If p is a retry, no other connection has a part in flight either, so all its first attempts have
 // their outcomes. There are two exceptions, in which the other connection's parts go after p anyway or keep their order with
 // it.
-func (s *Step) mustWaitForHolders(p *step.Request, at stamp.Place, isRetry func() bool, hurry func(*writer.Set)) (mustWait bool) {
+func (s *Step) mustWaitForHolders(p *step.Request, at stamp.Place, isRetry func() bool) (mustWait bool) {
 	// The holders are copied, since BacklogIn takes a connection's lock, which comes before the lock of Doubts.
 	var holders []holder
 	s.cfg.Doubts.change(at, func(e *placeInDoubt) {
@@ -224,7 +215,7 @@ func (s *Step) mustWaitForHolders(p *step.Request, at stamp.Place, isRetry func(
 		// The second: it may be waiting for p, and then both would wait for ever.
 		case !h.hasChain && b.IsHeld && s.isWanted():
 		case h.hasChain || b.Unsent || isRetry():
-			hurry(h.set)
+			h.set.Hurry(partition)
 			mustWait = true
 		}
 	}

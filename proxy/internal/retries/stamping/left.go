@@ -2,26 +2,24 @@ package stamping
 
 import (
 	"cmp"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
 )
 
 // After a long outage, a client's oldest message is about to expire. librdkafka gives a request only that message's time. So it
 // leaves each connection within a second, and sends nearly the same records over the next one. It gets well with its first
-// answer, and under a rule that takes several round trips. So an attempt must gain from those that its client has left:
+// answer. If each attempt wrote that backlog into the dead-letter topic, all clients would queue there, and none would get one.
 //
-//   - What they have not begun is dropped, since the new attempt would wait for it.
-//   - What they have finished needs no dead letter. Such a record is stored, or has its letter, and nobody got a success for it.
-//     Otherwise each attempt would write the whole backlog into the dead-letter topic, and all clients would queue there.
+// So a record needs no letter if an attempt that its client has left has finished it. It is stored, or has its letter, and
+// nobody got a success for it. Only a record that is equal in its timestamp, too, counts as the same.
 //
-// Neither is needed for a right result. Only a record that is equal in its timestamp, too, counts as the same.
+// The left attempt is not dropped, although the retry has to wait for it. Without idempotence, Java sends its retries in
+// another order, and only the first attempts have the right one.
 
 // maxLeftRecords limits Left to about 8 MiB.
 const maxLeftRecords = 200_000
@@ -127,17 +125,4 @@ func (s *Step) FinishedBefore(part *writer.Part) []bool {
 	}
 	all, _ := s.cfg.Receipts.Digest(part.Batch)
 	return s.cfg.Left.find(at, s.client.Link, all)
-}
-
-// dropIfLeft drops the parts that a closed connection has not begun, if batch i shows that their client is sending them again.
-// Otherwise the client may have exited, and expects them to be stored.
-func (s *Step) dropIfLeft(closed *writer.Set, at stamp.Place, i int) {
-	partition := topics.Partition{Topic: at.Topic, Index: at.Partition}
-	oldest, _ := s.cfg.Receipts.Digest(closed.OldestBatch(partition))
-	own, _ := s.cfg.Receipts.Digest(s.view.RecordsOf(i))
-	isFinished := slices.Contains(s.cfg.Left.find(at, s.client.Link, own), true)
-	// The first records may have expired meanwhile.
-	if isFinished || len(oldest) > 0 && slices.Contains(own, oldest[len(oldest)-1]) {
-		closed.DropUnsent(partition)
-	}
 }
