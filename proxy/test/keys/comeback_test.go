@@ -130,6 +130,8 @@ func TestAFailingClientIsDisconnectedFromABrokerThatIsGone(t *testing.T) {
 		r.refusal.Store(int32(wire.NotEnoughReplicas))
 		Expect(t, "the broker's error", c.Produce(req)[0].Code, wire.NotEnoughReplicas)
 		r.isDown.Store(true)
+		r.BreakUpstreams(0)
+		synctest.Wait() // a write that was in flight at the break would get one more error
 		c.Send(req)
 		c.MustBeClosed()
 
