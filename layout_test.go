@@ -24,7 +24,6 @@ var allowed = map[string]string{
 	"cmd/oncegate/internal/auditing":      "audit config deadletter export fields find identity idtext match records restore scan setup suggest upstream",
 	"cmd/oncegate/internal/setup":         "certs config identity oauth upstream",
 	"cmd/oncegate/internal/check":         "audit deadletter fields identity inbox journal kafkalog match ports records restore sizing upstream",
-	"cmd/oncegate/internal/conflicts":     "counts fields identity kafkalog records originals plan",
 	"cmd/oncegate/internal/demo":          "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":        "certs config limit origin",
 	"cmd/oncegate/internal/limit":         "",
@@ -38,14 +37,8 @@ var allowed = map[string]string{
 	"dedup/stamp":                         "",
 	"internal/audit":                      "identity kafkalog",
 	"internal/audit/export":               "audit identity idtext scan",
-	"internal/audit/fields":               "identity match",
-	"internal/audit/find":                 "audit fields identity idtext ledger restore",
 	"internal/audit/idtext":               "fields identity",
-	"internal/audit/inbox":                "audit deadletter identity kafkalog keys leaders lease ledger match records",
-	"internal/audit/inbox/lease":          "",
-	"internal/audit/inbox/ledger":         "",
 	"internal/audit/referee":              "audit",
-	"internal/audit/restore":              "audit deadletter fields identity idtext inbox keys ledger records",
 	"internal/audit/scan":                 "audit fields identity match records",
 	"internal/audit/suggest":              "audit fields identity match",
 	"internal/backoff":                    "",
@@ -58,6 +51,7 @@ var allowed = map[string]string{
 	"internal/config/properties":          "",
 	"internal/config/secrets":             "",
 	"internal/ids/compared":               "",
+	"internal/ids/fields":                 "identity match",
 	"internal/ids/filling":                "identity kafkalog pace records refill leaders progress",
 	"internal/ids/filling/pace":           "",
 	"internal/ids/filling/refill":         "keys replay",
@@ -86,12 +80,18 @@ var allowed = map[string]string{
 	"internal/report/counts":              "",
 	"internal/report/notice":              "",
 	"internal/report/retries":             "counts stamp",
+	"internal/skipped/conflicts":          "counts fields identity kafkalog records originals plan",
+	"internal/skipped/deadletter":         "counts identity kafkalog backoff leaders outbox progress records",
+	"internal/skipped/deadletter/outbox":  "",
+	"internal/skipped/find":               "audit fields identity idtext ledger restore",
+	"internal/skipped/inbox":              "audit deadletter identity kafkalog keys leaders lease ledger match records",
+	"internal/skipped/inbox/lease":        "",
+	"internal/skipped/inbox/ledger":       "",
+	"internal/skipped/restore":            "audit deadletter fields identity idtext inbox keys ledger records",
 	"internal/socket/faults":              "peer",
 	"internal/socket/peer":                "",
 	"internal/socket/pool":                "",
 	"internal/socket/ports":               "",
-	"internal/store/deadletter":           "counts identity kafkalog backoff leaders outbox progress records",
-	"internal/store/deadletter/outbox":    "",
 	"internal/store/journal":              "frame keys stamp",
 	"internal/store/keystore":             "certs filling flow keys refill replay sizing",
 	"internal/store/keystore/flow":        "",
@@ -146,7 +146,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"internal/audit/inbox/lease", "internal/audit/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/store/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
+var cores = []string{"internal/skipped/inbox/lease", "internal/skipped/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/skipped/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

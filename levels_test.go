@@ -54,7 +54,7 @@ var unseeded = regexp.MustCompile(`\brand\.(N|Int\w*|Uint\w*|Float\w+|Perm|Shuff
 
 // A red run can be repeated only if its random numbers come from a seed.
 func TestNoTestDrawsWithoutASeed(t *testing.T) {
-	excused := []string{"test/dice/dice.go", "test/kafka/ports.go"} // the seed itself, and ports that must differ between processes
+	excused := []string{"test/kit/dice/dice.go", "test/kit/kafka/ports.go"} // the seed itself, and ports that must differ between processes
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		isTest := strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, ".go") && slices.Contains(strings.Split(path, "/"), "test")
 		if err != nil || !isTest || slices.Contains(excused, path) {
@@ -62,7 +62,7 @@ func TestNoTestDrawsWithoutASeed(t *testing.T) {
 		}
 		text, err := os.ReadFile(path)
 		if call := unseeded.Find(text); call != nil {
-			t.Errorf("%s calls %s…); use test/dice", path, call)
+			t.Errorf("%s calls %s…); use test/kit/dice", path, call)
 		}
 		return err
 	})

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // dpkg reads the package that deb.sh writes. It is the same for any umask, keeps the settings

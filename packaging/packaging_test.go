@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/settings"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/settings"
 )
 
 // service is what these tests look at of a service in a compose file.

@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/socket/faults"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // Each client is told what is promised for what it sends, and why.

@@ -16,9 +16,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/wait"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/secured"
 )
 
 func TestTLS(t *testing.T) {

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Oncegate can log in to a real broker by Kerberos.

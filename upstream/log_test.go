@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // The log is read from a given time on, and its batches come with their headers.

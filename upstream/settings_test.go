@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/test/settings"
+	"github.com/oncegate/oncegate/test/kit/settings"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit/scan"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // mixedRecords have few different ids, in all formats. Some have none, and some are tombstones or

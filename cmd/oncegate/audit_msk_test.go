@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/kit/secured"
 )
 
 const awsKey, awsSecret, awsRegion = "AKIDEXAMPLE", "private", "eu-central-1"

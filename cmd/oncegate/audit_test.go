@@ -15,7 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/auditing"
 	"github.com/oncegate/oncegate/internal/audit/scan"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // auditRun is the outcome of a run of the command.

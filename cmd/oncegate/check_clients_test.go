@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/secured"
 )
 
 // The proxy starts with all of these, but its clients may not get in.

@@ -16,9 +16,9 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/tier"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // startProxy runs the proxy with the test's environment until the test ends. It returns LISTEN_ADDRESS.

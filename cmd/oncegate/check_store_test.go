@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // 600 messages in a new topic count as ten a second. A day of their ids takes 147 MB.

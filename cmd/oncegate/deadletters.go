@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/internal/store/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 )
 
 // deadLetterWatch reports problems of the dead-letter topics before the first repeat arrives. It

@@ -14,8 +14,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
-	"github.com/oncegate/oncegate/test/tier"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // The last line is one JSON object with these names. Other programs read it.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/internal/audit/find"
+	"github.com/oncegate/oncegate/internal/skipped/find"
 )
 
 // ruledPayments starts a broker and an Oncegate, and gives the commands their settings. send writes through that Oncegate.

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // Another Oncegate has skipped the conflicts, before this one has started.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/test/audited"
+	"github.com/oncegate/oncegate/test/kit/audited"
 )
 
 const paymentsRule = "payments json:id enforce compare=json:amount+json:account dead-letter=left-out"

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/audited"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/audited"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 const (

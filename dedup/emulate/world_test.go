@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/kafka/produceerr"
-	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/kit/model"
 )
 
 // world is a partition between producers and a broker that knows no sequences. Everything that can

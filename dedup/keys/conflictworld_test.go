@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/ids/turn"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // rival is a record with the key of a, and other content. Both have the same Sum.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/model"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/model"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // reuseCase describes a world with one idempotent producer. Its Oncegate keeps keys only in memory,

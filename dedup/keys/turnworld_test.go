@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/ids/turn"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // letterBook is the dead-letter topic, and what the store knows of rivals.

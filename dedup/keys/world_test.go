@@ -7,7 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/turn"
 	"github.com/oncegate/oncegate/internal/kafka/produceerr"
-	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/kit/model"
 )
 
 // world is a table between clients and a partition that decides as Kafka does. Everything that

@@ -3,7 +3,7 @@ package stamp
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // A client gives up before the broker has answered. So a batch and its retries are in flight

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/dice"
-	"github.com/oncegate/oncegate/test/model"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/dice"
+	"github.com/oncegate/oncegate/test/kit/model"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 var full = flag.Bool("full", false, "check the whole small worlds instead of a part that takes seconds")

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/kafka/produceerr"
-	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/kit/model"
 )
 
 // world is a table between a broker and the processes that use one client id. Everything that

@@ -5,7 +5,6 @@
 //
 //   - scan needs only the log. It finds duplicates, gaps and reordering.
 //   - export writes the duplicates that scan has found.
-//   - fields compares records field by field.
 //   - suggest finds the id of a topic's messages.
 //   - referee also knows what was sent and acknowledged. It is for tests and the demo.
 package audit

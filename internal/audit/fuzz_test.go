@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
 // For any answer of a broker, reading ends with batches or an error. The batches

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/bench/load"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // distance passes the connections to addr on to a server, until the listener is closed. Each

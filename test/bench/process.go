@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/oncegate/oncegate/test/bench/load"
-	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/kit/process"
 )
 
 // program is a running process that is measured from outside.

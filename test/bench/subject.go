@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/test/bench/null"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // subject is one way from the load to a broker.

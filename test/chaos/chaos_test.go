@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Faults strike at chosen moments of a request's way. In no cell is a record lost, stored

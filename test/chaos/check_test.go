@@ -18,7 +18,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // logName is the file with the topic's records, in the same folder as the histories of a

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/test/java"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/java"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // lane is one producer, or a crowd of them, and its way to Kafka.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // eagerClient returns a client that retries soon.

@@ -18,10 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/oncegate/oncegate/internal/socket/faults"
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // The test's own namespace stands for a pod. These addresses are in another one.

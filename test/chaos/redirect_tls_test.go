@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/secured"
 )
 
 // A redirected application uses TLS, and checks the broker's name. Its messages get a producer id.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/figures"
+	"github.com/oncegate/oncegate/test/kit/figures"
 )
 
 // String returns an outcome's line for the terminal.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // outcome is the result of a run.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Faults that don't fit into the matrix.

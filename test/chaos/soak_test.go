@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/figures"
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/figures"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // sample holds what Oncegate's process uses at one moment.

@@ -3,8 +3,8 @@ package chaos
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 func startKafka(t *testing.T, o kafka.Options) *kafka.Cluster {

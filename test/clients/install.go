@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // Missing returns an error if this machine lacks a command that the library needs.

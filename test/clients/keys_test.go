@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // A program sends every other message. Then it runs again and sends all of them, so its batches mix

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/kit/gate"
 )
 
 var (

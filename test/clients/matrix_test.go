@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/socket/faults"
-	"github.com/oncegate/oncegate/test/figures"
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/figures"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // lost breaks connections around Produce requests, mostly so that the batch is stored but

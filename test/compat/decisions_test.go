@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/kit/gate"
 )
 
 // firstWithDecisions is 0.9.0, the first release that records decisions on conflicts, and shares their count.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/kit/process"
 )
 
 // This file has the facts that the webhook tells.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // releases are the revisions that users may have, the oldest first.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/kit/gate"
 )
 
 // During a rollout, a release and this tree share a store.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // The tests with a distant Kafka run before the others, whose load would add to their waits. Each

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/test/clients"
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // The same producers and Oncegates live through one situation after the other. So Oncegate

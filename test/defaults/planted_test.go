@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/clients"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // Harm is planted in every second round of a real run. The referee must convict it.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // pair is a library behind an Oncegate of its own, and its twin.

@@ -16,8 +16,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/raw"
 	"github.com/oncegate/oncegate/upstream"
 )
 

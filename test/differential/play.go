@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/kafka/sequence"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // side is one of the two ways into Kafka: direct, or through Oncegate.

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // window is how many batches a producer may have in flight.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/process"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/process"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // oncegate is a running Oncegate on free ports.

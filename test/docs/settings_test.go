@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/test/settings"
+	"github.com/oncegate/oncegate/test/kit/settings"
 )
 
 var (

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/process"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/process"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // These pages have commands that build on each other.

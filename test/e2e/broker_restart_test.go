@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/raw"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // After a restart, a broker remembers only the newest batch of each producer. It refuses the

@@ -14,8 +14,8 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/test/java"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/java"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // Consumers with and without a group read, through Oncegate, the records that were produced

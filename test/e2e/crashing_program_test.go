@@ -16,7 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/oncegate/oncegate/test/dice"
+	"github.com/oncegate/oncegate/test/kit/dice"
 )
 
 const (

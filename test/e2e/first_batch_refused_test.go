@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/java"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/java"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // A compacted topic takes no records without a key. So Kafka refuses a Java producer's first message

@@ -18,10 +18,10 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/referee"
 	foreign "github.com/oncegate/oncegate/test/clients"
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/tier"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // lane is a producer and its way to Kafka.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Leaders move while acknowledgements get lost. The clients of the control run, which use

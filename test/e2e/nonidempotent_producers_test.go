@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/java"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/java"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 func init() { libraries["payments"] = producePayments }

@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/kit/gate"
 )
 
 // oncegate is an Oncegate process that keeps its ports over restarts.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/test/java"
+	"github.com/oncegate/oncegate/test/kit/java"
 )
 
 // workload is the task of one producer.

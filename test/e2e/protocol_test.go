@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/raw"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 func askVersions(t *testing.T, c *raw.Conn, version int16, change func(*kmsg.ApiVersionsRequest)) *kmsg.ApiVersionsResponse {

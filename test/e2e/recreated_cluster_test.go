@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Kafka is created again with the same cluster id, as with "docker compose rm" and "up". It

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit/referee"
-	"github.com/oncegate/oncegate/test/java"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/java"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // abortedOneIn is how many of produceTransactions' transactions are aborted.

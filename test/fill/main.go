@@ -20,7 +20,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // plan says how a store is filled.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 func TestMain(m *testing.M) { os.Exit(kafka.Main(m)) }

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/bench/null"
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/raw"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 var (

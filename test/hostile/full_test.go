@@ -19,12 +19,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/test/audited"
-	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/tier"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/audited"
+	"github.com/oncegate/oncegate/test/kit/batches"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/raw"
+	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // A greedy client fills every table of an Oncegate that has the default settings and a real memory

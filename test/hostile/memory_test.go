@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // Many clients send small frames without the last byte. Together they must not take more memory

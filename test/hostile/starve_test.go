@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/test/bench/null"
-	"github.com/oncegate/oncegate/test/process"
-	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/process"
+	"github.com/oncegate/oncegate/test/kit/raw"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // A few clients send only the beginning of large frames. They must not hold memory that others

@@ -18,12 +18,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/audit/inbox"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/report/counts"
-	"github.com/oncegate/oncegate/internal/store/deadletter"
-	"github.com/oncegate/oncegate/test/audited"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/inbox"
+	"github.com/oncegate/oncegate/test/kit/audited"
+	"github.com/oncegate/oncegate/test/kit/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/socket/faults"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // A Deployment starts, is rolled out and ends while answers get lost. Its application sends from

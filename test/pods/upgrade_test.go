@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/kit/process"
 )
 
 // Once `helm upgrade --wait` has returned, each new pod gets the new sidecar. During the upgrade,

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // connect is a standalone worker of Kafka Connect, with the connectors of one folder. It

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // postgres is a PostgreSQL server that allows logical replication.

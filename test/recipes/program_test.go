@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/process"
 )
 
 // patience only ends a test that would hang. A JVM can take minutes to start on a busy machine.

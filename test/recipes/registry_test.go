@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // startRegistry runs Apicurio Registry, and returns the URL of its Confluent-compatible API.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/test/figures"
+	"github.com/oncegate/oncegate/test/kit/figures"
 )
 
 func logOf(stage string) string { return filepath.Join(logFolder, stage+".log") }

@@ -16,13 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/oncegate/oncegate/internal/socket/faults"
-	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/gate"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/tier"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/batches"
+	"github.com/oncegate/oncegate/test/kit/gate"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // Clients log in to Kafka themselves, by SCRAM, and Oncegate has no login. The topics have a rule by header.

@@ -25,12 +25,12 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/process"
-	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/process"
+	"github.com/oncegate/oncegate/test/kit/raw"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // Settings that name a file. The files of secretFiles contain secrets, those of publicFiles

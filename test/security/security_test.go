@@ -3,8 +3,8 @@ package security
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // All tests share one cluster, since a start takes longer than the tests.

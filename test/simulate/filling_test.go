@@ -12,7 +12,7 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/figures"
+	"github.com/oncegate/oncegate/test/kit/figures"
 )
 
 // filled returns the plan of a seed in which the shared store is filled from the topic. Applications run again some seconds later,

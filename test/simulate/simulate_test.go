@@ -14,8 +14,8 @@ import (
 
 	"github.com/rcrowley/go-metrics"
 
-	"github.com/oncegate/oncegate/test/figures"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/figures"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy/keyed"
-	"github.com/oncegate/oncegate/test/figures"
+	"github.com/oncegate/oncegate/test/kit/figures"
 )
 
 // trialPlan gives some sites another rule with the same identity, for a while.

@@ -25,7 +25,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/oncegate/oncegate/test/dice"
+	"github.com/oncegate/oncegate/test/kit/dice"
 )
 
 var (

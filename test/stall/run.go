@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/oncegate/oncegate/test/dice"
+	"github.com/oncegate/oncegate/test/kit/dice"
 	"github.com/oncegate/oncegate/test/stall/hesitate"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 func TestPlantedTestsAreFound(t *testing.T) {

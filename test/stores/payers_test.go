@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/test/clients"
-	"github.com/oncegate/oncegate/test/process"
+	"github.com/oncegate/oncegate/test/kit/process"
 )
 
 // payerProgram is a program of the folder payers. Its arguments are a topic and some addresses. It has a producer for each address,

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/gate"
+	"github.com/oncegate/oncegate/test/kit/gate"
 )
 
 var reference = flag.String("reference", "", "the binary to compare with; for BenchmarkRepeats, one of 0.7.0, which samples no repeats")

@@ -20,7 +20,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/test/figures"
+	"github.com/oncegate/oncegate/test/kit/figures"
 )
 
 const (

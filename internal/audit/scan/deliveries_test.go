@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/ids/identity"
-	"github.com/oncegate/oncegate/test/audited"
+	"github.com/oncegate/oncegate/test/kit/audited"
 )
 
 // The audit finds the records that a rule would skip, and no others.

@@ -10,10 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/test/audited"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/tier"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/audited"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // The embedded broker has no compaction, never forgets producers, and has no

@@ -3,7 +3,7 @@ package suggest
 import (
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/match"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/ids/fields"
 )
 
 // A sender may make a new UUID at each attempt, as many relays of an outbox do. That field looks like a perfect id, and the

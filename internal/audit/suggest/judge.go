@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/sorting"
 )

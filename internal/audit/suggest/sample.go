@@ -10,7 +10,7 @@ package suggest
 
 import (
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/ids/fields"
 )
 
 // Sample is what is known of some records of a topic.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/audit/fields"
+	"github.com/oncegate/oncegate/internal/ids/fields"
 )
 
 // trial is what an identity does with the sample.

@@ -12,7 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
 const only = "000" // the topic of a fleet that has one

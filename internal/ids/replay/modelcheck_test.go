@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Two Oncegates share a store. A client writes to one record key, one batch after the other, each through either Oncegate.

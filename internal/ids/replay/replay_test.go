@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // world is one partition of a compacted topic, and an Oncegate that knows some ids.

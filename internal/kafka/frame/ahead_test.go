@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // Ahead waits for nothing that is missing, takes nothing away, and hides no end.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
 // BenchmarkKeyedBatch does all that a rule by header needs of a batch of 1,000 small records.

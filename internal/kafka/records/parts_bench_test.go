@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/batches"
 	"github.com/oncegate/oncegate/test/bench/load"
+	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
 // BenchmarkReadKeys reads the keys of 100 records with values of 1 KB.

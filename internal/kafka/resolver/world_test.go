@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/kafka/produceerr"
-	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/kit/model"
 )
 
 // small describes a world with one slot. Its owner has sent a batch and died. Takers have retries of its

@@ -33,7 +33,7 @@ type Plan struct {
 	stopped bool
 }
 
-// String returns the plan in the form that Plan in test/kafka reads.
+// String returns the plan in the form that Plan in test/kit/kafka reads.
 func (p *Plan) String() string {
 	fields := []string{fmt.Sprintf("seed=%d", p.Seed)}
 	if p.Limit > 0 {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 )
 
 // onDisk returns how many bytes the journal's file takes on the disk.

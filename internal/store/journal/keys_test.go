@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/test/dice"
+	"github.com/oncegate/oncegate/test/kit/dice"
 )
 
 // noted is a table whose keys are noted in a directory.

@@ -6,8 +6,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 func TestOnlyThePrecautionPollsATopicsTime(t *testing.T) {

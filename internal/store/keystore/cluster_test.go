@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // While a hash slot moves, claims for it need ASKING. The probe says so beforehand, and the log names the right.

@@ -9,10 +9,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/config/certs"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // Each node has its own ports with and without TLS, and announces an IP address. The user knows the cluster as localhost.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // One address leads to the master, and follows a failover late. Until then, new connections reach the former master, too.

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/ids/replay"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // The store's script changes a mark as the core does.

@@ -9,9 +9,9 @@ import (
 	client "github.com/redis/go-redis/v9"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/tap"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tap"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // acknowledge records that a broker has stored a batch whose keys are claimed.

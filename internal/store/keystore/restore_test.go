@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 func withRoom(c *Config) { c.Bytes = 16 << 20 }

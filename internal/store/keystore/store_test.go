@@ -20,11 +20,11 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/config/certs"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/tap"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/tap"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 func TestMain(m *testing.M) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // Another Oncegate recognises a retry that has exactly the ids of a claim, and no other.

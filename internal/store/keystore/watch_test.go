@@ -15,10 +15,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/config/certs"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // byHand opens a Store that looks after the store only when the test calls tend.

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
-	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
 // The journal of an earlier release may hold parts that it has sent as one batch of almost 4 MiB. They must go as one again.

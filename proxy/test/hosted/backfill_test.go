@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // newForgetful returns a rig whose broker stores its first batch, loses the answer, and forgets the producer. meanwhile is

@@ -15,7 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // habits are the ways in which a service differs from Kafka.

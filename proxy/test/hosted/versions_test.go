@@ -14,7 +14,7 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/tap"
 	"github.com/oncegate/oncegate/upstream"
 )
 

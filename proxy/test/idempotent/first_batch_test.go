@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // A producer's first batch is answered later than UPSTREAM_GIVE_UP, but before Oncegate has closed

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // refusePartition0 makes the broker call all batches for partition 0 out of order. The broker

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/dice"
+	"github.com/oncegate/oncegate/test/kit/dice"
 )
 
 // Producers have several requests in flight. Answers get lost, the broker refuses batches, and

@@ -15,9 +15,9 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/batches"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 func TestWaitingRequestsShareTheirRoundTrips(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // Kafka is 20 ms away, and a client sends a request every 3 ms. A batch for an idle partition goes at once, unless its

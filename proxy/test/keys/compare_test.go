@@ -13,10 +13,10 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/tier"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/batches"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // pay sends a record for each word, and returns the final error code. The word a12 has the id a, the amount 1 and

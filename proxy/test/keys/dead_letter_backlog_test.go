@@ -11,9 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/report/counts"
-	"github.com/oncegate/oncegate/internal/store/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // Eight clients have a batch of repeats each, whose letters take several parts. The broker needs 64 seconds for all, and each

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Kafka has no idempotence. A batch is stored, and Oncegate is killed before it knows. The

@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // play changes the topic: n is a new record, o one with an old timestamp, d deletes all, and r sets a retention of half the window.

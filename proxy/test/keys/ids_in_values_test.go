@@ -16,8 +16,8 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // persist sends a batch until there is no retriable error, and returns the answer's code.

@@ -14,7 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // newDoubtingRig returns a rig, and a function that stores a batch but gets an error for it.

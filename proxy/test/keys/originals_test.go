@@ -19,9 +19,9 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/tap"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/batches"
+	"github.com/oncegate/oncegate/test/kit/tap"
+	"github.com/oncegate/oncegate/test/kit/tier"
 	"github.com/oncegate/oncegate/upstream"
 )
 

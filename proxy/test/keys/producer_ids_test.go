@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // A batch has a new id, and one that is pending in another Oncegate's slot, which is full without it. So the batch needs a

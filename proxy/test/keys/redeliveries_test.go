@@ -13,9 +13,9 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/batches"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 func withTry(c *proxy.Config) { c.Keys.Rules[0].Deliveries = "try" }

@@ -16,7 +16,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 var rejecting = Ruled(keyed.Rule{Parts: "json:id", RejectConflicts: true, RejectMissing: true})

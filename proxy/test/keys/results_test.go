@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/proxy/test/steptest"
-	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
 // These tests are about what each record of a rule is counted as.

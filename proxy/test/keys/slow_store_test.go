@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // behind is Sharing for a limited store. Its timeout is the usual one.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/audited"
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/redis"
+	"github.com/oncegate/oncegate/test/kit/audited"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // However a turn ends, it leaves no id pending that nobody writes, and no message without its dead letter.

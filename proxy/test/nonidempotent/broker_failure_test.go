@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // mortal is the listener of a broker that can lose its answers, and die.

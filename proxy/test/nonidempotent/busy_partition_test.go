@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // fill writes 70 MiB to partition 0, with timestamps within the last minute, and returns the

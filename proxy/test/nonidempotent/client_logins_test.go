@@ -17,8 +17,8 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // The broker's answer is lost, and with it the connection that only the client can log in to.

@@ -13,10 +13,10 @@ import (
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/dice"
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/tap"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/dice"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/tap"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // slowBroker answers slowly, breaks connections, and refuses some batches: refused percent of

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Clients read successes and reset their connections while other answers are on their way.

@@ -14,8 +14,8 @@ import (
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tap"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tap"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // hanging is a broker that can be made to hang. Like Kafka, it reads one request of a connection after the

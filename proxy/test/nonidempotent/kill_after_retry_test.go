@@ -12,7 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // A client sends a message while Oncegate repairs the connection to the broker, and then

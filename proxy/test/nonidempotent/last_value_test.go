@@ -12,8 +12,8 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/batches"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // A client gets no answer for k=1, then writes k=2, and then k=1 again. The log must end with k=1,

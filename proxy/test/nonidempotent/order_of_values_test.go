@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // A value is stored, but gets an error. The client writes a newer value, and the old one again while that still waits

@@ -9,8 +9,8 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/dice"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/dice"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Six producers with one client id send equal messages. What gets no success they send again,

@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // One partition of a request is a retry of an open copy, and is answered as stored. The client

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
 // Batch is a batch for a partition. Its records have one byte each.

@@ -17,8 +17,8 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // HoldProduce delays the answer to the next Produce request, after the append, until release

@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/config/credentials"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // LoginRig is a rig whose clients must log in as alice or bob.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/test/tap"
+	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
 // Journaled is a proxy with a journal.

@@ -14,9 +14,9 @@ import (
 	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
-	"github.com/oncegate/oncegate/test/redis"
-	"github.com/oncegate/oncegate/test/tap"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tap"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // Ruled returns a change that sets these rules. They are for the tests' topic unless they name others.

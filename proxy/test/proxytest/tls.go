@@ -19,7 +19,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // WritePair creates a self-signed certificate that can also sign others.

@@ -12,7 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/test/batches"
+	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
 // Records returns records for the words of a text. A word is a value, or ID=value for one with the

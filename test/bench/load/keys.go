@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // someKey is as long as a UUID. A number replaces its first 8 bytes.

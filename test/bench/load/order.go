@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // Order returns an event as JSON, with this id in metadata.id. With a UUID it has 1,000 bytes. It has

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/sequence"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // producer is one connection. One goroutine writes, one reads.

@@ -7,7 +7,7 @@ import (
 	"math/bits"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // The positions of the fields that change with each request. Those in the batch are

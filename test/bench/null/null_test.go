@@ -14,7 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/test/bench/load"
 	"github.com/oncegate/oncegate/test/bench/null"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/oncegate/oncegate/internal/config/certs"
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/secured"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/secured"
 	"github.com/oncegate/oncegate/upstream/internal/sasl"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // A producer writes rarely, and others write more meanwhile than a search reads. Its batch is still

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
-	"github.com/oncegate/oncegate/test/batches"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/batches"
+	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
 )
 

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/secured"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 const secret = secured.Secret

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/audit/find"
 	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/internal/skipped/find"
 )
 
 const findUsage = `oncegate find tells what happened to the messages with an id. It only reads.

@@ -8,8 +8,8 @@ import (
 	"io"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
-	"github.com/oncegate/oncegate/internal/audit/restore"
-	"github.com/oncegate/oncegate/internal/store/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file has restore --letter and --close-stored.

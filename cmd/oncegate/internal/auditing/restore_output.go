@@ -8,8 +8,8 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit/export"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
-	"github.com/oncegate/oncegate/internal/audit/restore"
 	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file has what oncegate restore prints.

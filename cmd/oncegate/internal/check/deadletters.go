@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/printable"
-	"github.com/oncegate/oncegate/internal/store/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/upstream"
 )
 

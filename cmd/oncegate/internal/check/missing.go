@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/audit/fields"
-	"github.com/oncegate/oncegate/internal/audit/restore"
+	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/printable"
-	"github.com/oncegate/oncegate/internal/store/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file warns of recent conflicts that are not in their topic. It sees those that are not counted as open: their letters

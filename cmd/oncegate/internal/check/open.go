@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/audit/inbox"
 	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/internal/skipped/inbox"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/audit/fields"
-	"github.com/oncegate/oncegate/internal/audit/restore"
+	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/internal/skipped/restore"
 	"github.com/oncegate/oncegate/internal/sorting"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/tap"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/tap"
+	"github.com/oncegate/oncegate/test/kit/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 

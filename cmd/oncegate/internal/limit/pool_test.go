@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 func TestOldestIsDropped(t *testing.T) {

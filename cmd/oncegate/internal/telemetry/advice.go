@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/skipped/conflicts"
 )
 
 // advise fits a sign about repeats to its rule's options, and to what is known of the rule's conflicts. The log

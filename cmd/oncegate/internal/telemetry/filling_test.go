@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // readsEarlierIDs adds a rule for a topic with 20 messages. The page and a metric show how far they are read.

@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // retriesElsewhere sends a message that gets no acknowledgement, and then again to another partition.

@@ -9,10 +9,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/audit/inbox"
-	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/skipped/inbox"
+	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 	"github.com/oncegate/oncegate/proxy"
 )
 

@@ -10,9 +10,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/oncegate/oncegate/internal/audit/inbox"
-	"github.com/oncegate/oncegate/internal/audit/inbox/ledger"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/skipped/inbox"
+	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 

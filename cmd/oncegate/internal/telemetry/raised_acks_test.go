@@ -8,8 +8,8 @@ import (
 
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // The leader answers late, as it does while a follower is dead.

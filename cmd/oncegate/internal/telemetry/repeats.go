@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/skipped/conflicts"
 	"github.com/oncegate/oncegate/internal/sorting"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 var (

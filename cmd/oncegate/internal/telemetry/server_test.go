@@ -15,8 +15,8 @@ import (
 
 	"github.com/oncegate/oncegate/internal/config/credentials"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/raw"
+	"github.com/oncegate/oncegate/test/kit/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/conflicts"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/skipped/conflicts"
 	"github.com/oncegate/oncegate/proxy"
 )
 

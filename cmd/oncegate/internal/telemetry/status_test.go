@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // newPage is a rig with a status page.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/test/fake"
-	"github.com/oncegate/oncegate/test/raw"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
 // The page names a client that is not protected, as text, and says what to do.

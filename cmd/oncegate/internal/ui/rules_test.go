@@ -17,9 +17,9 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
-	"github.com/oncegate/oncegate/test/kafka"
-	"github.com/oncegate/oncegate/test/raw"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/raw"
+	"github.com/oncegate/oncegate/test/kit/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/oncegate/oncegate/test/dice"
+	"github.com/oncegate/oncegate/test/kit/dice"
 )
 
 // The clients of one machine may use all memory except the last quarter. They must not block

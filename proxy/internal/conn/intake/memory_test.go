@@ -7,7 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/proxy/internal/conn/budget"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // impatient returns a reader whose Take fails instead of waiting.

@@ -21,7 +21,7 @@ import (
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/kafka"
+	"github.com/oncegate/oncegate/test/kit/kafka"
 	"github.com/oncegate/oncegate/upstream"
 )
 

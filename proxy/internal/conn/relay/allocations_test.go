@@ -16,7 +16,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/bench/null"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // A Produce request costs no allocation on its way through the proxy, whether its batches are

@@ -7,7 +7,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/conn/relay"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 // Many connections keep their last requests until they know that the answers have arrived. They ask

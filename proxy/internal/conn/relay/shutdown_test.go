@@ -17,7 +17,7 @@ import (
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy/internal/conn/relay"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/fake"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // beginShutdown returns once the sessions are told to stop. wait fails the test if the shutdown has to

@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/test/wait"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // A producer keeps sending, and reads no answers. Its requests hold all the memory, so it has to be

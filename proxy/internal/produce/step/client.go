@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
-	"github.com/oncegate/oncegate/internal/store/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/produce/clock"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"

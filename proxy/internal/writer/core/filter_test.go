@@ -3,7 +3,7 @@ package core
 import (
 	"slices"
 
-	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/kit/model"
 )
 
 // The model's filter writes all parts that it holds into one slot. dedup/keys has the model of what it may skip.

@@ -4,8 +4,8 @@ import (
 	"flag"
 	"testing"
 
-	"github.com/oncegate/oncegate/test/model"
-	"github.com/oncegate/oncegate/test/tier"
+	"github.com/oncegate/oncegate/test/kit/model"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
 var full = flag.Bool("full", false, "check larger worlds, which takes minutes")

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/oncegate/oncegate/test/model"
+	"github.com/oncegate/oncegate/test/kit/model"
 )
 
 // small describes a world in which few things can happen. Each part has one record, which is its number.

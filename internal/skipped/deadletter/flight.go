@@ -1,0 +1,86 @@
+package deadletter
+
+import (
+	"context"
+	"time"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter/outbox"
+)
+
+// flight is a request that waits for its response.
+type flight struct {
+	*outbox.Request[*identity.Record]
+	sentAt time.Time
+	cancel context.CancelFunc
+}
+
+func (f *flight) isSilent() bool { return time.Since(f.sentAt) >= silentAfter }
+
+// usualTimeout is how long a request may take before it is sent on a new connection: the old one may be dead. A broker that was
+// slow the last time gets longer, since a second copy would only slow it down further.
+const usualTimeout = 15 * time.Second
+
+// launch starts a request. The caller holds p.mu.
+func (p *Producer) launch(req *outbox.Request[*identity.Record]) {
+	ctx, cancel := context.WithTimeout(p.life, max(usualTimeout, 2*p.lastTook[req.Leader]))
+	f := &flight{Request: req, sentAt: time.Now(), cancel: cancel}
+	p.flights[req.Leader] = f
+	p.running.Go(func() {
+		defer cancel()
+		answers, err := p.produce(ctx, f)
+		p.change(func() { p.land(f, answers, err) })
+	})
+}
+
+// produce sends a request, and returns the answer for each of its partitions.
+func (p *Producer) produce(ctx context.Context, f *flight) (answers map[int32]kafkalog.Answer, err error) {
+	err = kafkalog.RunAt(ctx, &p.client, p.brokers, p.topic, f.Leader, func(leader *kafkalog.Reader) error {
+		var all []kmsg.ProduceRequestTopicPartition
+		for _, b := range f.Batches {
+			batch, err := records.Encode(b.Messages, b.IsLarge)
+			if err != nil {
+				return err
+			}
+			if p.id >= 0 {
+				wire.StampBatch(batch, p.id, p.epoch, b.Sequence)
+				wire.SealBatch(batch)
+			}
+			all = append(all, kmsg.ProduceRequestTopicPartition{Partition: b.Partition, Records: batch})
+		}
+		answers, err = leader.Produce(ctx, all)
+		return err
+	})
+	return answers, err
+}
+
+// land gives the outbox the result of a request. The caller holds p.mu.
+func (p *Producer) land(f *flight, answers map[int32]kafkalog.Answer, err error) {
+	delete(p.flights, f.Leader)
+	p.lastTook[f.Leader] = time.Since(f.sentAt)
+	for _, b := range f.Batches {
+		answer, isAnswered := answers[b.Partition]
+		switch {
+		case err != nil:
+			p.outbox.Lost(&b, err)
+		case !isAnswered:
+			p.outbox.Lost(&b, sarama.ErrIncompleteResponse)
+		default:
+			p.outbox.Answered(&b, answer.Code, kafkaerr.FromCode(answer.Code), p.now())
+		}
+		if isAnswered && answer.Code == wire.None {
+			p.stored.Note()
+			p.ends[b.Partition] = answer.Offset + int64(len(b.Messages))
+		}
+	}
+	if isLacking(err) { // no retry helps
+		p.outbox.FailAll(err)
+	}
+}

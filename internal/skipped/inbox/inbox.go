@@ -1,0 +1,122 @@
+// Package inbox finds the open conflicts of a rule. It reads only the dead-letter topic, and the core ledger decides.
+//
+// A Box knows each conflict, for the tools. A Counter only counts, with bounded memory, and goes on from where it was. A Watch
+// keeps a count up to date, and shares it with the other Oncegates.
+package inbox
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
+)
+
+// Rule is a rule with compare= and dead-letter=.
+type Rule struct {
+	Has               func(topic string) bool // several rules may share their dead letters
+	Identity, Compare *identity.Identity
+	Window            time.Duration
+	Deliveries        match.Deliveries
+	Registry          *identity.Registry // may be nil
+}
+
+// Decide returns a decision under this rule about the letter at an offset. It refers to the letter's bytes.
+func (r *Rule) Decide(l *deadletter.Letter, offset int64, outcome deadletter.Outcome) deadletter.Decision {
+	return deadletter.Decision{Letter: *l, LetterOffset: offset, Outcome: outcome, Identity: r.Identity.String(), Compare: r.Compare.String()}
+}
+
+// book gives a ledger the records of a dead-letter topic.
+type book struct {
+	rule   *Rule
+	ledger *ledger.Ledger
+}
+
+func newBook(r *Rule, limit int) book {
+	return book{r, ledger.New(termsOf(r.Identity.String(), r.Compare.String()), r.Window.Milliseconds(), limit)}
+}
+
+// termsOf returns the zero value for a rule that this release can't read.
+func termsOf(id, compare string) ledger.Terms {
+	parts, err := identity.Of(compare)
+	if err != nil {
+		return ledger.Terms{}
+	}
+	return ledger.Terms{Identity: id, Compare: parts.Parts()}
+}
+
+// add takes any record. It reports whether that is a marked letter or a decision, of whatever rule.
+func (b book) add(ctx context.Context, at ledger.Place, r identity.Record) (matters bool, err error) {
+	d, isDecision := deadletter.UnwrapDecision(r)
+	if !isDecision {
+		var isLetter bool
+		if d.Letter, isLetter = deadletter.Unwrap(r); !isLetter || !d.Differs {
+			return false, nil
+		}
+	}
+	if !b.rule.Has(d.Topic) {
+		return true, nil
+	}
+	letter, err := b.letterOf(ctx, d.Letter, at, r.Timestamp)
+	switch {
+	case err != nil:
+		return false, err
+	case isDecision:
+		b.ledger.AddDecision(ledger.Decision{Letter: letter, Outcome: ledger.Outcome(d.Outcome), IsInferred: d.IsInferred}, termsOf(d.Identity, d.Compare))
+	default:
+		b.ledger.AddLetter(letter)
+	}
+	return true, nil
+}
+
+func (b book) letterOf(ctx context.Context, l deadletter.Letter, at ledger.Place, time int64) (ledger.Letter, error) {
+	letter := ledger.Letter{Place: at, Time: time, Topic: l.Topic}
+	for _, terms := range b.ledger.Terms() {
+		text, err := b.rule.read(ctx, &l, terms)
+		if err != nil {
+			return letter, fmt.Errorf("the dead letter %d/%d: %w", at.Partition, at.Offset, err)
+		}
+		if text == nil { // then only an exact copy is known to be its retry
+			text = fmt.Appendf(nil, "%q%q%q", l.Key, l.Value, l.Headers)
+		}
+		sum := sha256.Sum256(append([]byte(l.Topic+" "), text...))
+		letter.Keys = append(letter.Keys, ledger.Key{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])})
+	}
+	return letter, nil
+}
+
+// read returns a letter's id and compared values under some terms, or nil if it has none. An error is the Schema Registry's.
+func (r *Rule) read(ctx context.Context, l *deadletter.Letter, t ledger.Terms) ([]byte, error) {
+	compare := r.usable(strings.Join(t.Compare, "+"))
+	if compare == nil || r.usable(t.Identity) == nil {
+		return nil, nil
+	}
+	by := records.Identity{By: records.ByParts, Parts: t.Identity, Registry: r.Registry, Topic: l.Topic, Deliveries: r.Deliveries}
+	ids, err := records.Assemble([]identity.Record{l.Record}).ReadKeys(ctx, &by)
+	if err != nil || ids.Records[0].Key == (keys.Key{}) {
+		return nil, err
+	}
+	reader := identity.Reader{Registry: r.Registry, Topic: l.Topic}
+	values, err := reader.ReadByValue(ctx, compare, &l.Record)
+	if err != nil || values.Bytes == nil {
+		return nil, err
+	}
+	return fmt.Appendf(nil, "%x%s", ids.Records[0].Key, values.Bytes), nil
+}
+
+// usable returns some parts, or nil if they can't be read here.
+func (r *Rule) usable(text string) *identity.Identity {
+	parts, err := identity.Of(text)
+	if err != nil || parts.NeedsRegistry() && r.Registry == nil {
+		return nil
+	}
+	return parts
+}

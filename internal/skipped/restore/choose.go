@@ -1,0 +1,329 @@
+package restore
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
+)
+
+// message is a letter, or a message of the topic.
+type message struct {
+	id      [2]uint64 // a digest; zero if it has none
+	plainID [2]uint64 // the id under By that it would have without againHeader
+	content uint64    // a digest of record key, value and headers; zero if only conflicts are put back
+	// compared is a digest of its id under the topic's rule, and of the parts that the rule names with compare=. It is zero if
+	// there is no such rule, or if the message has no id or can't be compared.
+	compared  [2]uint64
+	spelling  uint64 // like compared, but with numbers as they are written
+	values    uint64 // a digest of the compared parts alone
+	recordKey string
+	timestamp int64
+	isOld     bool           // a letter from before the window, which the user has not named
+	isNamed   bool           // a letter whose id the user has named
+	isMarked  bool           // a letter whose header says that it differs from its original
+	isLost    bool           // a letter whose original Kafka has lost
+	sent      int64          // the earlier of a letter's own timestamp and that in the dead-letter topic
+	decided   ledger.Outcome // of the decision that covers a letter; may be empty
+	partition int32          // where a letter is put back
+	// While a loss is repaired, an open conflict must not take the place of its original. Nor is a repeat missing whose original
+	// has merely expired.
+	isOpen, repeatsExpired bool
+	// at is where a message of the topic is. For a letter it is where its first copy was, if that is known.
+	at place
+	// ruleIDs are its ids under the rules that have skipped letters. A letter has only the id under its own rule, which
+	// is also the id of its first copy.
+	ruleIDs [][2]uint64
+}
+
+// place is a position in the topic. Its offset is −1 if it is not known.
+type place struct {
+	partition int32
+	offset    int64
+}
+
+func (m message) hasID() bool { return m.id != [2]uint64{} }
+
+func (m message) isComparable() bool { return m.compared != [2]uint64{} }
+
+// isLater reports whether a letter was certainly sent after a stored message. If both have the same
+// timestamp, that is known only if the stored message is the letter's first copy.
+func (m message) isLater(stored message) bool {
+	isFirstCopy := slices.ContainsFunc(m.ruleIDs, func(id [2]uint64) bool { return slices.Contains(stored.ruleIDs, id) })
+	return m.timestamp > stored.timestamp || m.timestamp == stored.timestamp && isFirstCopy
+}
+
+// choice says what happens to a letter.
+type choice uint8
+
+const (
+	restored choice = iota
+	known
+	outdated
+	overtaken   // it is known, and a message that was sent before it is put back
+	orphaned    // only conflicts are put back, and its original is not known to be in the topic
+	tooOld      // it is old, and its original is not known to be in the topic
+	untraceable // an earlier run may have put it back, and Kafka may have deleted that copy
+	settled     // a decision keeps it out
+	undecided   // it is a conflict that waits for a decision
+)
+
+func (c choice) lacksOriginal() bool { return c == orphaned || c == tooOld || c == untraceable }
+
+// chooser decides which letters are put back. Call expect for all letters, then stored for the
+// topic's messages, and then choose for each letter. Its memory grows only with the number of
+// letters.
+//
+// On a compacted topic, each record key must end with the value that was sent last. So a letter
+// stays out unless it is certainly later than the stored message. It also stays out if compaction
+// has removed its first copy: it may be a true repeat of that copy, or its record key may have been
+// deleted. Once a letter is put back, the later letters with its record key are put back too, unless
+// they are repeats. A repeat is never put back, however late it came.
+type chooser struct {
+	compacted bool
+	// byContent means that the id consists of record key and content. On a compacted topic, a letter
+	// with a known id may then be a return to an earlier value.
+	byContent     bool
+	onlyConflicts bool
+	originals     *originals
+
+	isStored    map[[2]uint64]bool
+	hasFirst    map[[2]uint64]bool // by the rule's id
+	hasPlace    map[place]bool     // of the first copies
+	stayedOut   map[[2]uint64]bool // the ids of the outdated letters
+	hasMarked   map[[2]uint64]bool // the ids of the named letters that are marked
+	hasEqual    map[uint64]bool    // by content
+	hasCompared map[[2]uint64]bool // see message.compared
+	hasSpelling map[uint64]bool
+	sentAt      map[[2]uint64]int64 // of the first marked letter, by message.compared
+	rows        map[string]*row     // by record key, if the topic is compacted
+}
+
+// row is what a compacted topic holds for a record key.
+type row struct {
+	last     message // the newest in the log
+	restored bool    // last is a restored letter
+}
+
+func newChooser(compacted, byContent bool) *chooser {
+	return &chooser{
+		compacted:   compacted,
+		byContent:   byContent,
+		isStored:    make(map[[2]uint64]bool),
+		hasFirst:    make(map[[2]uint64]bool),
+		hasPlace:    make(map[place]bool),
+		stayedOut:   make(map[[2]uint64]bool),
+		hasMarked:   make(map[[2]uint64]bool),
+		hasEqual:    make(map[uint64]bool),
+		hasCompared: make(map[[2]uint64]bool),
+		hasSpelling: make(map[uint64]bool),
+		sentAt:      make(map[[2]uint64]int64),
+		originals:   newOriginals(compacted, 0, nil),
+		rows:        make(map[string]*row),
+	}
+}
+
+// clone returns a chooser that will make the same choices.
+func (c *chooser) clone() *chooser {
+	twin := *c
+	twin.isStored = maps.Clone(c.isStored)
+	twin.stayedOut = maps.Clone(c.stayedOut)
+	twin.hasEqual = maps.Clone(c.hasEqual)
+	twin.hasCompared = maps.Clone(c.hasCompared)
+	twin.hasSpelling = maps.Clone(c.hasSpelling)
+	twin.rows = make(map[string]*row, len(c.rows))
+	for key, r := range c.rows {
+		twin.rows[key] = new(*r)
+	}
+	return &twin
+}
+
+// expect registers a letter.
+func (c *chooser) expect(m message) {
+	c.remember(m)
+	if m.isNamed && m.isMarked {
+		c.hasMarked[m.id] = true
+	}
+	if m.hasID() {
+		c.isStored[m.id] = false
+		c.hasEqual[m.content] = false
+	}
+	if m.isComparable() {
+		c.hasCompared[m.compared] = false
+		c.hasSpelling[m.spelling] = false
+	}
+	if c.compacted {
+		c.rows[m.recordKey] = &row{last: message{timestamp: math.MinInt64}}
+	}
+	c.hasPlace[m.at] = false
+	for _, id := range m.ruleIDs {
+		c.hasFirst[id] = false
+	}
+}
+
+// remember registers a letter, also one that is too early to be selected.
+func (c *chooser) remember(m message) {
+	c.originals.expect(m)
+	if m.isMarked && m.isComparable() {
+		c.sentAt[m.compared] = c.firstSent(m)
+	}
+}
+
+// firstSent returns when a conflict was first sent. Its sender may have used another id before its last retry.
+func (c *chooser) firstSent(m message) int64 {
+	if at, isKnown := c.sentAt[m.compared]; isKnown {
+		return min(at, m.sent)
+	}
+	return m.sent
+}
+
+// stored registers a message of the topic.
+func (c *chooser) stored(m message) {
+	for _, id := range [...][2]uint64{m.id, m.plainID} {
+		if _, expected := c.isStored[id]; expected {
+			c.isStored[id] = true
+		}
+	}
+	if _, expected := c.hasEqual[m.content]; expected {
+		c.hasEqual[m.content] = true
+	}
+	if _, expected := c.hasCompared[m.compared]; expected {
+		c.hasCompared[m.compared] = true
+	}
+	if _, expected := c.hasSpelling[m.spelling]; expected {
+		c.hasSpelling[m.spelling] = true
+	}
+	c.originals.stored(m)
+	for _, id := range m.ruleIDs {
+		if _, expected := c.hasFirst[id]; expected {
+			c.hasFirst[id] = true
+		}
+	}
+	if _, expected := c.hasPlace[m.at]; expected {
+		c.hasPlace[m.at] = true
+	}
+	if r := c.rows[m.recordKey]; r != nil {
+		r.last = m
+	}
+}
+
+// choose returns what happens to the next letter.
+func (c *chooser) choose(m message) choice {
+	r, isKnown := c.rows[m.recordKey], c.isStored[m.id]
+	switch {
+	case c.isSettled(m):
+		c.leaveIfOutdated(m)
+		return settled
+	case m.isOpen && !isKnown:
+		return undecided
+	case m.repeatsExpired && !isKnown:
+		return orphaned
+	case c.onlyConflicts && !isKnown && !(c.hasFirstCopy(m) && c.originals.keeps(m)):
+		return orphaned
+	case r == nil && !c.onlyConflicts && !m.isMarked && c.hasMarked[m.id] && !c.hasOriginal(m) && c.differs(m):
+		// Only one letter of an id is put back. That must be the conflict, and not a repeat of the deleted original.
+		return orphaned
+	case r == nil && isKnown:
+		return known
+	case r == nil && m.isOld && !c.hasOriginal(m):
+		// Dead letters are kept longer than the topic's messages. So in the end, each true repeat looks missing. A recent
+		// letter without its original is different: the topic was purged, and its messages were sent again.
+		return tooOld
+	case !isKnown && (c.onlyConflicts || r == nil && m.isOld) && !c.originals.wouldKeepCopy(m):
+		c.leave(m)
+		return untraceable
+	case r == nil:
+	case m.hasID() && m.id == r.last.id, isKnown && !r.restored && !c.byContent:
+		return known
+	case isKnown && !c.byContent:
+		return overtaken
+	case !isKnown && !c.hasFirstCopy(m), !r.restored && !m.isLater(r.last), c.stayedOut[m.id]:
+		c.leave(m)
+		return outdated
+	}
+	c.take(m)
+	return restored
+}
+
+// take registers a letter that is put back.
+func (c *chooser) take(m message) {
+	if r := c.rows[m.recordKey]; r != nil {
+		*r = row{last: m, restored: true}
+	}
+	if m.hasID() {
+		c.isStored[m.id] = true
+		c.hasEqual[m.content] = true
+	}
+	if m.isComparable() {
+		c.hasCompared[m.compared] = true
+		c.hasSpelling[m.spelling] = true
+	}
+}
+
+// isSettled reports whether a decision keeps out a letter that the topic lacks. "Stored" counts only if Kafka may have deleted
+// that copy. Otherwise the log has gone back, or the decision was wrong.
+func (c *chooser) isSettled(m message) bool {
+	if m.decided == "" || c.hasCompared[m.compared] {
+		return false
+	}
+	canTell := m.hasID() && !c.originals.compacted && (m.isLost || c.hasOriginal(m)) && c.originals.wouldKeepCopy(m)
+	return m.decided == ledger.Dismissed || !canTell
+}
+
+// isOutdated reports whether a letter that a person wants could replace a later value. If the topic has neither its original nor
+// its record key, that key may have been deleted.
+func (c *chooser) isOutdated(m message) bool {
+	r := c.rows[m.recordKey]
+	if r == nil {
+		return false
+	}
+	mayBeDeleted := r.last.timestamp == math.MinInt64 && !c.hasFirstCopy(m)
+	return mayBeDeleted || !m.isLater(r.last) || c.stayedOut[m.id]
+}
+
+// leaveIfOutdated keeps a retry from passing for a later value than its first attempt was.
+func (c *chooser) leaveIfOutdated(m message) {
+	if c.isOutdated(m) {
+		c.leave(m)
+	}
+}
+
+// leave registers a letter that stays out. On a compacted topic its repeats must stay out too, since they only look newer.
+func (c *chooser) leave(m message) {
+	if c.compacted && m.hasID() && !c.byContent {
+		c.stayedOut[m.id] = true
+	}
+}
+
+// needs reports whether a message of the topic matters whatever its id is: it has the record key of a letter, or shows how
+// far back its partition reaches.
+func (c *chooser) needs(partition int32, recordKey []byte) bool {
+	_, isDated := c.originals.oldest[partition]
+	return !isDated || c.rows[string(recordKey)] != nil
+}
+
+// hasOriginal is like hasFirstCopy, but also judges a letter whose rule can't be read, by its place alone.
+func (c *chooser) hasOriginal(m message) bool {
+	if len(m.ruleIDs) == 0 {
+		return c.hasPlace[m.at]
+	}
+	return c.hasFirstCopy(m) && c.originals.keeps(m)
+}
+
+// isRespelt reports whether a letter equals another message only because numbers are compared by their value.
+func (c *chooser) isRespelt(m message) bool {
+	return c.hasCompared[m.compared] && !c.hasSpelling[m.spelling]
+}
+
+// hasFirstCopy reports whether the topic still has the message because of which a letter was left out. A letter that an
+// earlier run has put back has the same id under the rule, but another place.
+func (c *chooser) hasFirstCopy(m message) bool {
+	hasID := slices.ContainsFunc(m.ruleIDs, func(id [2]uint64) bool { return c.hasFirst[id] })
+	return hasID && (m.at.offset < 0 || c.hasPlace[m.at])
+}
+
+// differs reports whether the topic has no message that equals a letter, as a whole or by the rule's compare=.
+func (c *chooser) differs(m message) bool {
+	return !c.hasEqual[m.content] && !c.hasCompared[m.compared]
+}

@@ -1,0 +1,150 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"hash/maphash"
+	"slices"
+	"strings"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
+)
+
+// twinSearch fills in the Evidence of some conflicts.
+type twinSearch struct {
+	job         *Job
+	by, compare *identity.Identity
+	ids         *idtext.Reader
+	byValues    map[uint64]*equals
+	earliest    int64           // of the conflicts
+	reached     map[int32]int64 // the highest timestamp so far, by partition
+	unread      int64           // the time of the last message that can't be compared
+}
+
+// equals are conflicts with equal compared parts. With one price for all, they and their twins can be very many. So a twin is
+// noted only at the conflicts next to it in time, and finish passes it on.
+type equals struct {
+	conflicts []*Conflict // by Later.since
+	letters   []Twin      // the first few marked ones with these values, each of another conflict
+}
+
+func (j *Job) newTwinSearch(all []*Conflict) (s *twinSearch, err error) {
+	all = slices.SortedFunc(slices.Values(all), func(a, b *Conflict) int { return cmp.Compare(a.Later.since, b.Later.since) })
+	s = &twinSearch{job: j, byValues: make(map[uint64]*equals), reached: make(map[int32]int64), earliest: all[0].Later.since}
+	for _, c := range all {
+		group := cmp.Or(s.byValues[c.read.values], new(equals))
+		group.conflicts = append(group.conflicts, c)
+		s.byValues[c.read.values] = group
+	}
+	if s.by, err = identity.Of(j.Rule.Parts); err != nil {
+		return nil, err
+	}
+	if s.compare, err = identity.Of(j.Rule.Compare); err != nil {
+		return nil, err
+	}
+	s.ids, err = idtext.NewReader(s.by.Parts(), j.Topic.Name, j.Rule.Registry)
+	return s, err
+}
+
+func (s *twinSearch) twinOf(ctx context.Context, r *identity.Record, at audit.Place, time int64) (Twin, error) {
+	id, err := s.ids.Readable(ctx, r)
+	return Twin{Place: at, ID: idtext.Shortened(id), Time: idtext.Time(time)}, err
+}
+
+// seeLetter takes each marked letter. The new id of a second attempt may have been taken, too.
+func (s *twinSearch) seeLetter(ctx context.Context, l *Letter, m message) error {
+	group := s.byValues[m.values]
+	if group == nil || !m.isComparable() || m.decided == ledger.Dismissed || len(group.letters) > maxTwins {
+		return nil
+	}
+	if slices.ContainsFunc(group.letters, func(t Twin) bool { return t.conflict == m.compared }) {
+		return nil
+	}
+	twin, err := s.twinOf(ctx, &l.Record, l.At, l.Time)
+	twin.conflict = m.compared
+	group.letters = append(group.letters, twin)
+	return err
+}
+
+// see takes the topic's messages in their order. One in an open transaction counts, since it may still be committed.
+func (s *twinSearch) see(ctx context.Context, e *audit.Entry) error {
+	// Producers set the timestamps. So whatever follows a later message is later too, and one without a timestamp may be.
+	at := max(s.reached[e.Partition], e.Timestamp)
+	s.reached[e.Partition] = at
+	if e.Timestamp < 0 {
+		at = s.job.Now.UnixMilli()
+	}
+	if e.Aborted || at < s.earliest-clockSkew {
+		return nil
+	}
+	record := e.Record()
+	reader := identity.Reader{Registry: s.job.Rule.Registry, Topic: s.job.Topic.Name}
+	values, err := reader.ReadByValue(ctx, s.compare, &record)
+	if err != nil || values.Bytes == nil {
+		s.unread = max(s.unread, at)
+		return err
+	}
+	group := s.byValues[maphash.Bytes(seed, values.Bytes)]
+	if group == nil {
+		return nil
+	}
+	twin, err := s.twinOf(ctx, &record, e.Place(), e.Timestamp)
+	twin.at = at
+	next, _ := slices.BinarySearchFunc(group.conflicts, at+1, func(c *Conflict, at int64) int { return cmp.Compare(c.Later.since, at) })
+	if next > 0 {
+		group.conflicts[next-1].Later.add(1, twin)
+	}
+	if next < len(group.conflicts) {
+		group.conflicts[next].Later.addEarlier(&twin)
+	}
+	return err
+}
+
+// finish completes the evidence. oldest is that of originals.
+func (s *twinSearch) finish(oldest map[int32]int64) {
+	isBlind := s.comparesID()
+	for _, group := range s.byValues {
+		all := group.conflicts
+		for i := len(all) - 1; i > 0; i-- {
+			all[i-1].Later.add(all[i].Later.Count, all[i].Later.First...)
+		}
+		for i, c := range all {
+			if i > 0 {
+				c.Later.addEarlier(all[i-1].Later.JustBefore)
+			}
+			c.Later.Letters = slices.DeleteFunc(append([]Twin{}, group.letters...), func(t Twin) bool { return t.conflict == c.read.compared })
+			c.Later.isBlind = isBlind
+			c.Later.IsWhole = !isBlind && s.isWholeFor(c, oldest)
+		}
+	}
+}
+
+// comparesID reports whether another id can change the compared parts, too.
+func (s *twinSearch) comparesID() bool {
+	isInValue := s.by.Has(identity.KindJSON, identity.KindAvro, identity.KindProtobuf, identity.KindCloudEvents)
+	if s.compare.HasContent() && (isInValue || s.by.Has(identity.KindRecordKey)) {
+		return true
+	}
+	for _, compared := range s.compare.Parts() {
+		if slices.ContainsFunc(s.by.Parts(), func(part string) bool { return strings.HasPrefix(part+".", compared+".") }) {
+			return true
+		}
+	}
+	return false
+}
+
+// isWholeFor reports whether each message since a conflict was seen.
+func (s *twinSearch) isWholeFor(c *Conflict, oldest map[int32]int64) bool {
+	topic := s.job.Topic
+	hasLost := s.job.losses.hasAny || len(topic.Ranges) == 0
+	if topic.Compacted() || topic.Moved() > 0 || hasLost || !c.read.isComparable() || s.unread >= c.Later.since {
+		return false
+	}
+	return !slices.ContainsFunc(topic.Ranges, func(r audit.Range) bool {
+		first, isDated := oldest[r.Partition]
+		return !isDated || first >= c.Later.since
+	})
+}
