@@ -219,6 +219,7 @@ func planOf(cfg *config.Config, report *check.Report) check.Plan {
 	plan := check.Plan{
 		Stamp:       bool(cfg.Stamp),
 		StampExcept: match.Topics(cfg.StampExcept),
+		Rules:       cfg.IdempotencyKeys,
 		RaiseAcks:   cfg.RaiseAcks != config.RaiseOff,
 		RaiseAcks0:  cfg.RaiseAcks == config.RaiseAlways,
 		Window:      cfg.IdempotencyWindow,
@@ -235,23 +236,6 @@ func planOf(cfg *config.Config, report *check.Report) check.Plan {
 		} else if id.Has(identity.KindKey) {
 			report.Note(fmt.Sprintf("the rule for %s has the identity key, which is not the record key", r.Topics), identity.KeyMeaning)
 		}
-		compare, _ := identity.Parse(r.Compare) // nil if the rule has none
-		plan.Rules = append(plan.Rules, check.Rule{
-			Topics:          string(r.Topics),
-			Has:             r.Topics.Has,
-			By:              r.By,
-			Enforce:         r.Enforce,
-			Text:            r.String(),
-			Identity:        id,
-			Window:          r.Window,
-			RejectMissing:   r.RejectMissing,
-			OnCompacted:     r.OnCompacted,
-			Compare:         compare,
-			RejectConflicts: r.RejectConflicts,
-			DropConflicts:   r.DropConflicts,
-			DeadLetter:      r.DeadLetter,
-			Deliveries:      r.Deliveries,
-		})
 	}
 	plan.Registry, _ = setup.RegistryForRules(cfg, zap.NewNop(), func(string) {}) // fileFaults has reported what is wrong
 	return plan

@@ -43,17 +43,11 @@ func watchDeadLetters(ctx context.Context, kafka deadletter.Kafka, ready <-chan 
 
 // follow sets the rules that apply from now on. Only one goroutine may call it at a time.
 func (w *deadLetterWatch) follow(rules config.KeyRules) {
-	var topics []string
-	for _, r := range rules {
-		if r.DeadLetter != "" && !slices.Contains(topics, r.DeadLetter) {
-			topics = append(topics, r.DeadLetter)
-		}
-	}
 	select {
 	case <-w.next:
 	default:
 	}
-	w.next <- topics
+	w.next <- rules.DeadLetterTopics()
 }
 
 func (w *deadLetterWatch) run(ctx context.Context) {

@@ -1,10 +1,8 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"path/filepath"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -68,10 +66,10 @@ func acceptingConflicts(rules config.KeyRules) (names []string) {
 	return names
 }
 
-// logKeyRules logs each rule with its options. window is IDEMPOTENCY_WINDOW.
-func logKeyRules(rules config.KeyRules, window time.Duration, log *zap.Logger) {
+// logKeyRules logs each rule with its options.
+func logKeyRules(rules config.KeyRules, log *zap.Logger) {
 	for i, r := range rules {
-		fields := []zap.Field{zap.Stringer("rule", r), zap.String("window", config.FormatDuration(cmp.Or(r.Window, window)))}
+		fields := []zap.Field{zap.Stringer("rule", r), zap.String("window", config.FormatDuration(r.IDWindow()))}
 		switch { // without the option, conflicts are skipped, too; but conflict=drop also ends their warning
 		case r.RejectConflicts:
 			fields = append(fields, zap.String("conflict", "reject"))

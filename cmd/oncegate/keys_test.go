@@ -89,7 +89,7 @@ func TestEachRuleIsLogged(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	core, logs := observer.New(zap.InfoLevel)
-	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, zap.New(core))
+	logKeyRules(cfg.IdempotencyKeys, zap.New(core))
 	for i, want := range []string{
 		"map[missing:reject rule:a json:id enforce window=7d missing=reject window:7d]",
 		"map[conflict:drop missing:store rule:b header:id observe window:1d]",

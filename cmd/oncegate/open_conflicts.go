@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,7 +39,7 @@ func (all *conflictWatches) follow(ctx context.Context, rules config.KeyRules) {
 	var next []conflictWatch
 	shown := make(map[string]*telemetry.OpenConflicts)
 	for n, r := range rules {
-		if r.Compare != "" && r.DeadLetter != "" && !r.DropConflicts {
+		if r.KeepsConflictsOpen() {
 			w := all.watchFor(ctx, rules, n)
 			next = append(next, w)
 			shown[w.Rule] = w.OpenConflicts
@@ -58,12 +57,7 @@ func (all *conflictWatches) follow(ctx context.Context, rules config.KeyRules) {
 // watchFor returns the watch of rule n, and starts it if it is new.
 func (all *conflictWatches) watchFor(ctx context.Context, rules config.KeyRules, n int) conflictWatch {
 	r := rules[n]
-	rule := &inbox.Rule{Window: cmp.Or(r.Window, all.keys.Window), Deliveries: r.Deliveries, Registry: all.keys.Registry}
-	rule.Identity, _ = identity.Of(r.Identity()) // loading the rules has checked both
-	rule.Compare, _ = identity.Of(r.Compare)
-	rule.Has = func(topic string) bool {
-		return slices.IndexFunc(rules, func(r config.KeyRule) bool { return r.Topics.Has(topic) }) == n
-	}
+	rule := inbox.RuleOf(rules, n, all.keys.Registry)
 	w := conflictWatch{topics: string(r.Topics), terms: termsOf(rules, n, rule)}
 	var earlier inbox.Count
 	for _, old := range all.running {
@@ -93,11 +87,11 @@ func (all *conflictWatches) watchFor(ctx context.Context, rules config.KeyRules,
 
 // termsOf returns all that the count of rule n depends on. Only Oncegates that agree in it share a count.
 func termsOf(rules config.KeyRules, n int, rule *inbox.Rule) string {
-	terms := []any{rules[n].DeadLetter, rule.Identity, rule.Compare, rule.Window, rule.Deliveries}
+	terms := []any{rule.DeadLetter, rule.ID(), rule.Compared(), rule.IDWindow(), rule.Deliveries}
 	for _, r := range rules[:n+1] { // an earlier rule may take some of its topics
 		terms = append(terms, r.Topics)
 	}
-	if rule.Identity.NeedsRegistry() || rule.Compare.NeedsRegistry() {
+	if rule.NeedsRegistry() {
 		terms = append(terms, identity.Addresses(rule.Registry))
 	}
 	return fmt.Sprintf("%q", terms)

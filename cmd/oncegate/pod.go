@@ -2,7 +2,6 @@ package main
 
 import (
 	"os"
-	"slices"
 	"strings"
 
 	"go.uber.org/zap"
@@ -34,7 +33,7 @@ func warnOfPod(page *telemetry.Warnings, log *zap.Logger) {
 func warnOfOwnIDs(cfg *config.Config, rules config.KeyRules, page *telemetry.Warnings, log *zap.Logger) {
 	const cause = "own ids"
 	_, injected := os.LookupEnv(podWarnings)
-	enforces := slices.ContainsFunc(rules, func(r config.KeyRule) bool { return r.Enforce })
+	enforces := rules.Enforces()
 	if !injected || !enforces || usesStore(cfg) {
 		page.End(cause)
 		return

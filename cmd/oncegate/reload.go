@@ -74,7 +74,7 @@ func (f *rulesFile) refresh() {
 		f.current = f.cached.Value
 		f.use(f.current)
 		f.log.Info("IDEMPOTENCY_KEYS_FILE has changed; the new rules are used", zap.Stringer("rules", f.current))
-		logKeyRules(f.current, f.cfg.IdempotencyWindow, f.log)
+		logKeyRules(f.current, f.log)
 		warnOfRules(f.current, f.page, f.log)
 	}
 	f.warnIfEmpty()

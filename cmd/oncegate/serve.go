@@ -148,7 +148,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 		zap.Strings("upstream", cfg.UpstreamBrokers),
 	)
 	log.Info(nextSteps(p.Bootstrap(), admin, cfg.StatusPage != "off"))
-	logKeyRules(cfg.IdempotencyKeys, cfg.IdempotencyWindow, log)
+	logKeyRules(cfg.IdempotencyKeys, log)
 	warnOfPod(page, log)
 	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, page, log)
 	letters.follow(cfg.IdempotencyKeys)

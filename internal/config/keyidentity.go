@@ -107,7 +107,8 @@ func (r KeyRule) onlyKeyOrContent() bool {
 	return err == nil && id.OnlyKeyOrContent()
 }
 
-func (r KeyRule) needsRegistry() bool { return r.readsSchemas() != "" }
+// NeedsRegistry reports whether the rule reads Avro.
+func (r KeyRule) NeedsRegistry() bool { return r.readsSchemas() != "" }
 
 // readsSchemas returns the word of the rule that needs schemas, or "" if none does.
 func (r KeyRule) readsSchemas() string {
@@ -121,4 +122,4 @@ func (r KeyRule) readsSchemas() string {
 }
 
 // NeedRegistry reports whether one of the rules needs schemas.
-func (all KeyRules) NeedRegistry() bool { return slices.ContainsFunc(all, KeyRule.needsRegistry) }
+func (all KeyRules) NeedRegistry() bool { return slices.ContainsFunc(all, KeyRule.NeedsRegistry) }

@@ -31,8 +31,9 @@ type KeyRule struct {
 	Precaution      string        // precaution=: "on", "off", or "" for auto
 	DeadLetter      string        // dead-letter=: the topic for the records that the rule skips; "" for none
 
-	// Deliveries is IDEMPOTENCY_DELIVERY_HEADERS, which applies to all rules.
-	Deliveries match.Deliveries
+	// These settings apply to all rules.
+	Deliveries    match.Deliveries // IDEMPOTENCY_DELIVERY_HEADERS
+	DefaultWindow time.Duration    // IDEMPOTENCY_WINDOW; 0 if it is not set
 }
 
 // Identity returns the rule's second word.

@@ -97,6 +97,7 @@ func parseRules(setting, text string, values map[string]string) (all KeyRules, f
 	}
 	var deliveries match.Deliveries
 	_ = deliveries.UnmarshalText([]byte(values["IDEMPOTENCY_DELIVERY_HEADERS"])) // the setting reports its own fault
+	window, _ := input.Duration(values["IDEMPOTENCY_WINDOW"])                    // likewise
 	comment := regexp.MustCompile(`(^|[\s\pZ;])#.*`)
 	lines := strings.Split(text, "\n")
 	var earlier match.Earlier
@@ -115,7 +116,7 @@ func parseRules(setting, text string, values map[string]string) (all KeyRules, f
 			if err != nil {
 				r = KeyRule{}
 			} else {
-				r.Deliveries = deliveries
+				r.Deliveries, r.DefaultWindow = deliveries, window
 				err = all.admit(r, &earlier, values)
 			}
 			earlier.Add(r.Topics)
@@ -138,7 +139,7 @@ func (all KeyRules) admit(r KeyRule, earlier *match.Earlier, values map[string]s
 	switch {
 	case r.By == "content" && r.Window == 0 && values["IDEMPOTENCY_WINDOW"] == "":
 		return errors.New("content needs IDEMPOTENCY_WINDOW, or window= in the rule: set it to the time after which an equal message counts as a new one, such as 10m")
-	case r.needsRegistry() && values[registryURL] == "":
+	case r.NeedsRegistry() && values[registryURL] == "":
 		return fmt.Errorf("%s needs the schemas of the records: set %s, such as https://registry:8081", r.readsSchemas(), registryURL)
 	}
 	if n, hidden := earlier.Hides(r.Topics); hidden {

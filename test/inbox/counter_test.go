@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
@@ -52,9 +53,7 @@ func newShop(t *testing.T, partitions int32) *shop {
 
 // use sets the rule, and begins a new counter.
 func (s *shop) use(id, compare string) {
-	s.rule = &inbox.Rule{Has: func(topic string) bool { return topic == "payments" }, Window: time.Hour}
-	s.rule.Identity, _ = identity.Parse(id)
-	s.rule.Compare, _ = identity.Parse(compare)
+	s.rule = inbox.RuleOf(config.KeyRules{{Topics: "payments", By: "parts", Parts: id, Compare: compare, Window: time.Hour}}, 0, nil)
 	s.counter = inbox.NewCounter(s.cluster, skipped, s.rule)
 	s.Cleanup(s.counter.Close)
 }

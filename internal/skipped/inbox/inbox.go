@@ -10,11 +10,10 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/identity"
-	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
@@ -22,16 +21,19 @@ import (
 
 // Rule is a rule with compare= and dead-letter=.
 type Rule struct {
-	Has               func(topic string) bool // several rules may share their dead letters
-	Identity, Compare *identity.Identity
-	Window            time.Duration
-	Deliveries        match.Deliveries
-	Registry          *identity.Registry // may be nil
+	config.KeyRule
+	Has      func(topic string) bool // several rules may share their dead letters
+	Registry *identity.Registry      // may be nil
+}
+
+// RuleOf returns rule n. The registry may be nil.
+func RuleOf(all config.KeyRules, n int, registry *identity.Registry) *Rule {
+	return &Rule{all[n], func(topic string) bool { return all.Index(topic) == n }, registry}
 }
 
 // Decide returns a decision under this rule about the letter at an offset. It refers to the letter's bytes.
 func (r *Rule) Decide(l *deadletter.Letter, offset int64, outcome deadletter.Outcome) deadletter.Decision {
-	return deadletter.Decision{Letter: *l, LetterOffset: offset, Outcome: outcome, Identity: r.Identity.String(), Compare: r.Compare.String()}
+	return deadletter.Decision{Letter: *l, LetterOffset: offset, Outcome: outcome, Identity: r.Identity(), Compare: r.Compare}
 }
 
 // book gives a ledger the records of a dead-letter topic.
@@ -41,7 +43,7 @@ type book struct {
 }
 
 func newBook(r *Rule, limit int) book {
-	return book{r, ledger.New(termsOf(r.Identity.String(), r.Compare.String()), r.Window.Milliseconds(), limit)}
+	return book{r, ledger.New(termsOf(r.Identity(), r.Compare), r.IDWindow().Milliseconds(), limit)}
 }
 
 // termsOf returns the zero value for a rule that this release can't read.

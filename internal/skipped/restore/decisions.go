@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/internal/skipped/inbox"
@@ -42,20 +42,30 @@ func (j *Job) ruleOfLastDecision(ctx context.Context, letters *audit.Topic) (rul
 		if !ok || d.Topic != j.Topic.Name {
 			continue
 		}
-		id, idErr := identity.Of(d.Identity)
-		compare, compareErr := identity.Of(d.Compare)
-		if idErr == nil && compareErr == nil {
-			rule = j.InboxRule(id, compare)
+		decided := config.KeyRule{By: "parts", Parts: d.Identity, Compare: d.Compare, Window: j.Window, Deliveries: j.By.Deliveries}
+		if decided.ID() != nil && decided.Compared() != nil {
+			rule = j.inboxRule(decided)
 		}
 	}
 	return rule, ctx.Err()
 }
 
-// InboxRule returns a value for Inbox. By and Window must be set.
-func (j *Job) InboxRule(id, compare *identity.Identity) *inbox.Rule {
+// Follow makes the job obey the rule of its topic. By must be set.
+func (j *Job) Follow(r config.KeyRule) {
+	j.Window, j.LastValueCounts = r.IDWindow(), r.Precaution == "on"
+	if r.Compare != "" {
+		j.Inbox = j.inboxRule(r)
+	}
+}
+
+func (j *Job) inboxRule(r config.KeyRule) *inbox.Rule {
 	topic := j.By.Topic
-	has := func(name string) bool { return name == topic }
-	return &inbox.Rule{Has: has, Identity: id, Compare: compare, Window: j.Window, Deliveries: j.By.Deliveries, Registry: j.By.Registry}
+	return &inbox.Rule{KeyRule: r, Has: func(name string) bool { return name == topic }, Registry: j.By.Registry}
+}
+
+// IdentityOf returns what makes the messages of a topic unique under a rule, with the parts of its compare=.
+func IdentityOf(r *inbox.Rule, topic string) *records.Identity {
+	return &records.Identity{By: records.ByParts, Parts: r.Identity(), Compare: r.Compare, Topic: topic, Registry: r.Registry, Deliveries: r.Deliveries}
 }
 
 // Open returns how many conflicts of the topic were open when the decisions were last read.
@@ -92,15 +102,7 @@ func (j *Job) Record(ctx context.Context) (closed int, err error) {
 	if err := j.record(ctx, j.putBack, deadletter.Stored, false); err != nil || j.Open() == 0 {
 		return 0, err
 	}
-	rule := j.Inbox
-	j.Rule = &records.Identity{
-		By:         records.ByParts,
-		Parts:      rule.Identity.String(),
-		Compare:    rule.Compare.String(),
-		Topic:      j.Topic.Name,
-		Registry:   rule.Registry,
-		Deliveries: rule.Deliveries,
-	}
+	j.Rule = IdentityOf(j.Inbox, j.Topic.Name)
 	j.By, j.OnlyConflicts = j.Rule, true
 	j.IDs, j.Since, j.rules = nil, time.Time{}, nil // whatever the run has selected
 	done, err := j.Decide(ctx, nil, deadletter.Stored)

@@ -117,7 +117,7 @@ func parseFindFlags(args []string, stderr io.Writer) (_ *findFlags, err error) {
 	case f.topic == f.deadLetter:
 		return nil, errors.New("--topic and --dead-letter name the same topic")
 	case f.rule != nil:
-		f.deadLetter = cmp.Or(f.deadLetter, f.rule.deadLetter)
+		f.deadLetter = cmp.Or(f.deadLetter, f.rule.DeadLetter)
 	}
 	return f, nil
 }

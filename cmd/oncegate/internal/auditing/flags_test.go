@@ -59,7 +59,7 @@ func TestAuditReadsFlagsAsTyped(t *testing.T) {
 
 func TestSuggestKnowsTheDefaultWindow(t *testing.T) {
 	t.Parallel()
-	if cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1"}); err != nil || cfg.IdempotencyWindow != defaultIDWindow {
+	if cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1"}); err != nil || cfg.IdempotencyWindow != config.DefaultIDWindow {
 		t.Errorf("the default is %v (%v)", cfg.IdempotencyWindow, err)
 	}
 }

@@ -120,7 +120,7 @@ func (f *restoreFlags) run(ctx context.Context, stdout, stderr io.Writer) (isUns
 	case f.dryRun:
 		f.printChosen(stdout, result)
 		f.adviseAfterDryRun(stdout, result)
-	case f.rule.compares():
+	case f.compares():
 		s.job.SendDecisions = s.lateSender(ctx, f.deadLetter)
 		closed, err := s.job.Record(ctx)
 		if err != nil { // scripts for earlier releases run without the right to write there
@@ -196,7 +196,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *restoreSession, stdout, s
 	result, err := job.Run(ctx)
 	switch {
 	case errors.Is(err, restore.ErrNoIDs) && f.conflicts:
-		err = fmt.Errorf("the rule has the identity %s, but %w, so nothing was put back; correct the rule, or set the one that has skipped them", f.rule.identity, err)
+		err = fmt.Errorf("the rule has the identity %s, but %w, so nothing was put back; correct the rule, or set the one that has skipped them", f.rule.ID(), err)
 	case errors.Is(err, restore.ErrNoIDs):
 		err = fmt.Errorf("--by %s: %w, so nothing was put back; correct it, or try --all --dry-run", f.by, err)
 	}

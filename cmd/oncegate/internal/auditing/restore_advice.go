@@ -6,7 +6,9 @@ import (
 	"os"
 
 	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/fields"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
@@ -17,7 +19,7 @@ import (
 // restoreCommand returns the start of a command for the same topics.
 func (t *target) restoreCommand() string {
 	command := t.settings + "oncegate restore" + flagText("brokers", t.cluster.Brokers) + flagText("command-config", t.cluster.Properties)
-	if t.rule == nil || t.deadLetter != t.rule.deadLetter {
+	if t.rule == nil || t.deadLetter != t.rule.DeadLetter {
 		command += flagText("dead-letter", t.deadLetter)
 	}
 	return command + flagText("topic", t.topic)
@@ -30,7 +32,7 @@ func (f *restoreFlags) settingsInFront() string {
 	if rules == "" || f.cluster.Brokers == "" {
 		return ""
 	}
-	return "IDEMPOTENCY_KEYS=" + printable.ShellWord(rules) + " "
+	return config.RulesForShell(rules, match.Deliveries(os.Getenv("IDEMPOTENCY_DELIVERY_HEADERS")))
 }
 
 // sinceFlag keeps a command from putting back an earlier letter, which was not shown.
@@ -60,7 +62,7 @@ func (t *target) conflictsCommand(ids []string) string {
 // conflictsAdvice says how to see only the conflicts.
 func (f *restoreFlags) conflictsAdvice() string {
 	const advice = "use --conflicts --dry-run instead of --by"
-	if f.rule.compares() {
+	if f.compares() {
 		return advice
 	}
 	return "set IDEMPOTENCY_KEYS to the rule, with compare= and the parts that must be equal, and " + advice
@@ -69,10 +71,10 @@ func (f *restoreFlags) conflictsAdvice() string {
 // adviseOnConflicts ends the dry run of --conflicts.
 func (f *restoreFlags) adviseOnConflicts(stdout io.Writer, r restore.Result) {
 	const many = 5 // a sender's slip makes fewer
-	if r.Closable > 0 && !f.rule.drops {
+	if r.Closable > 0 && !f.rule.DropConflicts {
 		fmt.Fprintf(stdout, "The topic has %d of the open conflicts already. This closes them, and stores no message:\n  %s --close-stored\n", r.Closable, f.restoreCommand())
 	}
-	switch id := printable.Text(f.rule.identity.String()); {
+	switch id := printable.Text(f.rule.ID().String()); {
 	case r.OtherID > 0:
 		fmt.Fprintf(stdout, "%d dead letters were skipped under another identity than %s. If that was a wrong id, more than the conflicts may be missing. Begin with:\n  %s --dry-run\n",
 			r.OtherID, id, f.restoreCommand()+flagText("by", id))

@@ -154,7 +154,7 @@ func (f *restoreFlags) printOpen(stdout io.Writer, closed, open int) {
 	if closed > 0 || f.closeStored {
 		fmt.Fprintf(stdout, "%s, since the topic had them already: %d\n", f.would("closed"), closed)
 	}
-	if f.rule.drops {
+	if f.rule.DropConflicts {
 		return
 	}
 	fmt.Fprintf(stdout, "open conflicts of %s: %d\n", f.topic, open)
@@ -165,7 +165,7 @@ func (f *restoreFlags) printOpen(stdout io.Writer, closed, open int) {
 
 // asIfCompacted returns a remark if the topic may count as compacted only because of its rule.
 func (f *restoreFlags) asIfCompacted() string {
-	if f.rule != nil && f.rule.precaution {
+	if f.rule != nil && f.rule.Precaution == "on" {
 		return " (with precaution=on, any topic counts as compacted)"
 	}
 	return ""

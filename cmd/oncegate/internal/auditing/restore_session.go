@@ -68,7 +68,7 @@ func (s *restoreSession) open(ctx context.Context, f *restoreFlags, stdout, stde
 		return fmt.Errorf("Kafka does not tell whether %s is compacted, so a message might replace a newer value: give the user DESCRIBE_CONFIGS on the topic", f.topic)
 	case f.mode() != "":
 		s.job.By, s.job.OnlyConflicts = s.job.Rule, true
-		s.printer = export.Conflicts{Out: stdout, Topic: f.topic, Identity: f.rule.identity, Compare: f.rule.compare, Registry: s.registry}
+		s.printer = export.Conflicts{Out: stdout, Topic: f.topic, Identity: f.rule.ID(), Compare: f.rule.Compared(), Registry: s.registry}
 	}
 	if err := s.job.ReadDecisions(ctx); err != nil || errGone == nil {
 		return err

@@ -16,21 +16,8 @@ import (
 
 // This file reads the rule of the topic that oncegate find or oncegate restore is about.
 
-// topicRule is what they need of a rule. A nil one stands for none.
-type topicRule struct {
-	identity   *identity.Identity
-	compare    *identity.Identity // nil if the rule has no compare=
-	window     time.Duration
-	deadLetter string
-	precaution bool // it has precaution=on
-	drops      bool // it has conflict=drop, so its conflicts raise no alarm that a decision would end
-}
-
-func (r *topicRule) compares() bool { return r != nil && r.compare != nil }
-
-func (r *topicRule) needsRegistry() bool {
-	return r.compares() && (r.identity.NeedsRegistry() || r.compare.NeedsRegistry())
-}
+// compares reports whether the topic has a rule with compare=.
+func (t *target) compares() bool { return t.rule != nil && t.rule.Compare != "" }
 
 // readRule reads the topic's rule, and takes the dead-letter topic from it unless a flag names one. --by and --all can do
 // without the rule.
@@ -44,17 +31,17 @@ func (f *restoreFlags) readRule(stderr io.Writer) (err error) {
 		fmt.Fprintf(stderr, "oncegate restore: the topic's rule is not used: %v\n", err)
 	case mode != "" && f.rule == nil:
 		return fmt.Errorf("%s needs the rule for %s: set IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE as Oncegate has it", mode, f.topic)
-	case mode != "" && !f.rule.compares():
+	case mode != "" && !f.compares():
 		return fmt.Errorf("%s needs compare= in the rule for %s, or each repeat with a new time would be put back: "+
 			"name the parts that must be equal, as in compare=json:amount+json:account", mode, f.topic)
 	case f.rule != nil:
-		f.deadLetter = cmp.Or(f.deadLetter, f.rule.deadLetter)
+		f.deadLetter = cmp.Or(f.deadLetter, f.rule.DeadLetter)
 	}
 	return nil
 }
 
 // ruleOf returns the rule that applies to a topic, or nil. Errors in settings that rules don't depend on are ignored.
-func ruleOf(topic string) (*topicRule, error) {
+func ruleOf(topic string) (*config.KeyRule, error) {
 	// The status page prints its command with IDEMPOTENCY_KEYS before it. That must also work where the file is named.
 	hasRules, hasFile := os.Getenv("IDEMPOTENCY_KEYS") != "", os.Getenv("IDEMPOTENCY_KEYS_FILE") != ""
 	if !hasRules && !hasFile {
@@ -67,34 +54,26 @@ func ruleOf(topic string) (*topicRule, error) {
 	if err != nil {
 		return nil, err
 	}
-	i := slices.IndexFunc(cfg.IdempotencyKeys, func(r config.KeyRule) bool { return r.Topics.Has(topic) })
+	i := cfg.IdempotencyKeys.Index(topic)
 	if i < 0 {
 		return nil, nil
 	}
-	r := cfg.IdempotencyKeys[i]
-	rule := &topicRule{window: cmp.Or(r.Window, cfg.IdempotencyWindow), deadLetter: r.DeadLetter, precaution: r.Precaution == "on", drops: r.DropConflicts}
-	rule.identity, err = identity.Parse(r.Identity())
-	if err == nil && r.Compare != "" {
-		rule.compare, err = identity.Parse(r.Compare)
-	}
-	if err != nil {
+	r := &cfg.IdempotencyKeys[i]
+	if _, err := identity.Parse(r.Identity()); err != nil {
 		return nil, fmt.Errorf("the rule for %s: %w", r.Topics, err)
 	}
-	return rule, nil
+	return r, nil
 }
 
 // isForRules reports whether NAME=value has rules, or a setting that they depend on.
 func isForRules(variable string) bool {
 	switch name, _, _ := strings.Cut(variable, "="); name {
-	case "IDEMPOTENCY_KEYS", "IDEMPOTENCY_KEYS_FILE", "IDEMPOTENCY_WINDOW":
+	case "IDEMPOTENCY_KEYS", "IDEMPOTENCY_KEYS_FILE", "IDEMPOTENCY_WINDOW", "IDEMPOTENCY_DELIVERY_HEADERS":
 		return true
 	default:
 		return strings.HasPrefix(name, "SCHEMA_REGISTRY_")
 	}
 }
-
-// defaultIDWindow is the default of IDEMPOTENCY_WINDOW.
-const defaultIDWindow = 24 * time.Hour
 
 // defaultWindow returns IDEMPOTENCY_WINDOW, or its default.
 func defaultWindow() (window time.Duration, err error) {
@@ -105,7 +84,7 @@ func defaultWindow() (window time.Duration, err error) {
 		}
 	}
 	if window <= 0 {
-		window = defaultIDWindow
+		window = config.DefaultIDWindow
 	}
 	return window, nil
 }

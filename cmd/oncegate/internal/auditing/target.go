@@ -26,7 +26,7 @@ type target struct {
 	cluster           setup.ClusterFlags
 	deadLetter, topic string
 	by                *identity.Identity // may be nil
-	rule              *topicRule         // nil if the settings have none for the topic
+	rule              *config.KeyRule    // nil if the settings have none for the topic
 	ids               []string
 	since             time.Time
 	settings          string // what the printed commands have in front; see settingsInFront
@@ -75,7 +75,7 @@ func (t *target) sinceInUTC() string {
 // identity returns that of --by, or else that of the rule. It may be nil.
 func (t *target) identity() *identity.Identity {
 	if t.by == nil && t.rule != nil {
-		return t.rule.identity
+		return t.rule.ID()
 	}
 	return t.by
 }
@@ -99,7 +99,7 @@ func (t *target) connection(command string, stderr io.Writer) (upstream.Config, 
 // registry returns the Schema Registry if the job reads Avro, and otherwise nil.
 func (t *target) registry() (*identity.Registry, error) {
 	idNeeds := (t.by != nil || t.ids != nil) && t.identity().NeedsRegistry()
-	if !idNeeds && !t.rule.needsRegistry() {
+	if !idNeeds && !(t.compares() && t.rule.NeedsRegistry()) {
 		return nil, nil
 	}
 	registry, err := setup.RegistryFromEnv(os.Environ(), zap.NewNop())
@@ -119,17 +119,13 @@ func (t *target) newJob(registry *identity.Registry) (job *restore.Job, err erro
 	if err := job.By.Deliveries.UnmarshalText([]byte(input.Unquote(os.Getenv("IDEMPOTENCY_DELIVERY_HEADERS")))); err != nil {
 		return nil, fmt.Errorf("IDEMPOTENCY_DELIVERY_HEADERS: %w", err)
 	}
-	if t.rule.compares() {
-		job.Rule = new(*job.By)
-		job.Rule.Parts, job.Rule.Compare = t.rule.identity.String(), t.rule.compare.String()
-	}
 	if t.rule != nil {
-		job.Window, job.LastValueCounts = t.rule.window, t.rule.precaution
+		job.Follow(*t.rule)
 	} else {
 		job.Window, err = defaultWindow()
 	}
-	if t.rule.compares() {
-		job.Inbox = job.InboxRule(t.rule.identity, t.rule.compare)
+	if t.compares() {
+		job.Rule = restore.IdentityOf(job.Inbox, t.topic)
 	}
 	if err == nil && t.ids != nil {
 		job.IDs, err = idtext.NewSet(t.ids, t.identity(), t.topic, registry)

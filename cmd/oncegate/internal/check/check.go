@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -26,11 +27,11 @@ import (
 
 // Plan says what Oncegate is configured to do.
 type Plan struct {
-	Stamp       bool          // protect producers without idempotence
-	StampExcept match.Topics  // but not on these topics
-	RaiseAcks   bool          // turn their acks=1 into acks=all
-	RaiseAcks0  bool          // and their acks=0, too
-	Rules       []Rule        // the first one that matches a topic applies
+	Stamp       bool         // protect producers without idempotence
+	StampExcept match.Topics // but not on these topics
+	RaiseAcks   bool         // turn their acks=1 into acks=all
+	RaiseAcks0  bool         // and their acks=0, too
+	Rules       config.KeyRules
 	Window      time.Duration // how long Oncegate remembers ids
 	Room        Room
 
@@ -40,30 +41,8 @@ type Plan struct {
 	ReadsAll bool               // the dead letters are read however long that takes
 }
 
-// Rule says what makes the records of some topics unique.
-type Rule struct {
-	Topics  string // as the user has written them
-	Has     func(topic string) bool
-	By      string // header, key, content or parts
-	Enforce bool
-
-	Text          string             // the whole rule
-	Identity      *identity.Identity // nil if no record can have it
-	Window        time.Duration      // 0 means the plan's window
-	RejectMissing bool
-	OnCompacted   bool // compacted=enforce
-
-	Compare         *identity.Identity // compare=; nil if record key and value are compared
-	RejectConflicts bool
-	DropConflicts   bool   // the rule itself says conflict=drop
-	DeadLetter      string // the topic for skipped records; may be empty
-	Deliveries      match.Deliveries
-}
-
-// needsRegistry reports whether the rule reads Avro.
-func (r Rule) needsRegistry() bool {
-	return r.Identity != nil && r.Identity.NeedsRegistry() || r.Compare != nil && r.Compare.NeedsRegistry()
-}
+// Rule is a rule of the settings.
+type Rule = config.KeyRule
 
 type checker struct {
 	*Report
@@ -82,7 +61,7 @@ func (r *Report) Kafka(ctx context.Context, up upstream.Config, plan Plan) {
 	up.ClientID, up.Idempotence = wire.Checker, upstream.ByBrokers
 	c := &checker{Report: r, dialer: upstream.NewDialer(up), plan: plan, idempotence: configured}
 	for _, rule := range plan.Rules {
-		r.Rules = append(r.Rules, RuleReport{Rule: rule.Text, Samples: []Sample{}})
+		r.Rules = append(r.Rules, RuleReport{Rule: rule.String(), Samples: []Sample{}})
 	}
 	c.checkRegistry(ctx)
 	defer c.checkDoubts()

@@ -20,7 +20,7 @@ func (c *checker) checkDeadLetters(ctx context.Context, up upstream.Config, firs
 	context.AfterFunc(ctx, func() { cluster.Run(ctx) }) // by then, Run only closes the connections
 	kafka := deadletter.Kafka{Cluster: visitedCluster{cluster, first}}
 	var reported []deadletter.Problem
-	for _, name := range c.plan.deadLetterTopics() {
+	for _, name := range c.plan.Rules.DeadLetterTopics() {
 		enforced := slices.ContainsFunc(c.plan.Rules, func(r Rule) bool { return r.DeadLetter == name && r.Enforce })
 		report := c.Note
 		if enforced {
@@ -51,16 +51,6 @@ type visitedCluster struct {
 
 func (c visitedCluster) Guarded() bool { return c.first.metadata == nil }
 
-func (p *Plan) deadLetterTopics() (names []string) {
-	for _, r := range p.Rules {
-		if r.DeadLetter != "" {
-			names = append(names, r.DeadLetter)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
 // isDeadLetterTopic reports whether a rule names a topic with dead-letter=. A second copy of a letter does no harm, so
 // Oncegate needs no right to read there.
 func (p *Plan) isDeadLetterTopic(name string) bool {
@@ -70,7 +60,7 @@ func (p *Plan) isDeadLetterTopic(name string) bool {
 // sourcesOf returns some of the topics whose rules have this dead-letter topic.
 func (c *checker) sourcesOf(deadLetter string) (names []string) {
 	for _, t := range c.topics {
-		if n := c.plan.ruleIndex(t.name); n >= 0 && c.plan.Rules[n].DeadLetter == deadLetter && len(names) < maxTopics {
+		if n := c.plan.Rules.Index(t.name); n >= 0 && c.plan.Rules[n].DeadLetter == deadLetter && len(names) < maxTopics {
 			names = append(names, t.name)
 		}
 	}

@@ -20,7 +20,7 @@ var obstacles = []obstacle{
 		func(_ *Rule, t *topic) bool { return t.lacks(read) },
 		"Oncegate's user may not read %s, and enforce needs this right", "give it READ on these topics",
 	}, {
-		func(r *Rule, t *topic) bool { return r.skipsCompacted() && t.compacts() },
+		func(r *Rule, t *topic) bool { return r.SkipsCompacted() && t.compacts() },
 		"Kafka compacts %s, so a rule with only key, record-key or content can't be enforced there", "name an id in the rule, such as header:NAME or json:PATH; if each message has a record key of its own, add compacted=enforce",
 	},
 }
@@ -33,7 +33,7 @@ func (c *checker) checkEnforcement(all []topic) {
 	why := make([]int, len(all)) // the index of each topic's first obstacle, or −1
 	for i := range all {
 		why[i] = -1
-		if n := c.plan.ruleIndex(all[i].name); n >= 0 && c.plan.Rules[n].Enforce {
+		if n := c.plan.Rules.Index(all[i].name); n >= 0 && c.plan.Rules[n].Enforce {
 			why[i] = slices.IndexFunc(obstacles, func(h obstacle) bool { return h.holds(&c.plan.Rules[n], &all[i]) })
 			works[n] = works[n] || why[i] < 0
 		}
@@ -42,8 +42,8 @@ func (c *checker) checkEnforcement(all []topic) {
 	var unreadable []string
 	for i := range all {
 		t := &all[i]
-		switch n := c.plan.ruleIndex(t.name); {
-		case why[i] >= 0 && (!works[n] || c.plan.Rules[n].names(t.name)):
+		switch n := c.plan.Rules.Index(t.name); {
+		case why[i] >= 0 && (!works[n] || hasWholeName(&c.plan.Rules[n], t.name)):
 			t.unenforceable = true
 			names[why[i]] = append(names[why[i]], t.name)
 		case n >= 0 && t.lacks(read):
@@ -80,7 +80,7 @@ func (c *checker) checkClientLogins(first *visit) (stamps bool) {
 		c.warnOfUnseen("the rules were not tried, since Kafka shows no topic without a login; for enforce, the clients' users need READ on their topics",
 			"run the check once more with a client's login: add --command-config with its client.properties")
 	}
-	if c.plan.Rebuild && c.plan.enforces() {
+	if c.plan.Rebuild && c.plan.Rules.Enforces() {
 		c.Note("IDEMPOTENCY_REBUILD has no effect: without a login, Oncegate can't read lost ids from the topics", "keep the ids in STATE_DIR or IDEMPOTENCY_STORE; or "+ownUser)
 	}
 	if c.plan.Stamp {

@@ -24,7 +24,7 @@ func (r *Report) WentBack(topics []string) {
 func (c *checker) checkFilling(all []topic) {
 	var hidden []string
 	for _, t := range all {
-		if c.plan.Rebuild && c.plan.ruleIndex(t.name) >= 0 && (t.lacks(read) || c.plan.Room.Shared && t.lacks(describeConfigs)) {
+		if c.plan.Rebuild && c.plan.Rules.Index(t.name) >= 0 && (t.lacks(read) || c.plan.Room.Shared && t.lacks(describeConfigs)) {
 			hidden = append(hidden, t.name)
 		}
 	}

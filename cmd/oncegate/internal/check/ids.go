@@ -32,7 +32,7 @@ func (c *checker) checkRegistry(ctx context.Context) {
 	c.Registry = Yes
 	if err := c.plan.Registry.Check(ctx); err != nil {
 		add := c.Note
-		if slices.ContainsFunc(c.plan.Rules, Rule.needsRegistry) {
+		if c.plan.Rules.NeedRegistry() {
 			add = c.Problem
 		}
 		add(printable.Text(err.Error()), "check SCHEMA_REGISTRY_URL, and the settings for its login and TLS")
@@ -50,9 +50,9 @@ func (c *checker) checkIDs(ctx context.Context, all []topic) {
 	queues := make([][]*topic, len(c.plan.Rules))
 	for i := range all {
 		t := &all[i]
-		if n := c.plan.ruleIndex(t.name); n >= 0 {
+		if n := c.plan.Rules.Index(t.name); n >= 0 {
 			c.Rules[n].Topics++
-			if rule := &c.plan.Rules[n]; rule.Identity != nil && !t.lacks(read) && (c.plan.Registry != nil || !rule.needsRegistry()) {
+			if rule := &c.plan.Rules[n]; rule.ID() != nil && !t.lacks(read) && (c.plan.Registry != nil || !rule.NeedsRegistry()) {
 				queues[n] = append(queues[n], t)
 			}
 		}
@@ -77,7 +77,7 @@ func (c *checker) checkIDs(ctx context.Context, all []topic) {
 				found.Error = printable.Text(err.Error())
 			}
 			c.Rules[n].Samples = append(c.Rules[n].Samples, found)
-			if !rule.skipsCompacted() || !t.compacts() {
+			if !rule.SkipsCompacted() || !t.compacts() {
 				c.checkRepeats(rule, &found)
 				c.checkCompared(rule, &found)
 				c.checkDeliveries(counts.newDeliveries(), &found)
@@ -92,7 +92,7 @@ func (c *checker) checkIDs(ctx context.Context, all []topic) {
 
 // checkSamples reports the topics in which a rule finds no ids, or could not look for them.
 func (c *checker) checkSamples(rule *Rule, found *RuleReport) {
-	if rule.Identity == nil {
+	if rule.ID() == nil {
 		return
 	}
 	var none, few, unread, empty []string
@@ -115,13 +115,13 @@ func (c *checker) checkSamples(rule *Rule, found *RuleReport) {
 			unread = append(unread, s.Topic)
 		}
 	}
-	id := strings.ReplaceAll(printable.Text(rule.Identity.String()), "%", "%%")
+	id := strings.ReplaceAll(printable.Text(rule.Identity()), "%", "%%")
 	findID := "correct the rule, or let the producers send the id; 'oncegate audit --topic TOPIC --suggest' looks for one"
 	if len(names) > 0 {
 		findID += ". The records have " + fields.Some(names)
 	}
 	// Some topics of a pattern may lack the id, because Oncegate's clients never write to them.
-	isPointless := !findsIDs && len(found.Samples) == found.Topics || slices.ContainsFunc(none, rule.names)
+	isPointless := !findsIDs && len(found.Samples) == found.Topics || slices.ContainsFunc(none, func(topic string) bool { return hasWholeName(rule, topic) })
 	add, effect, do := c.warnOfUnseen, "the rule does not protect them", findID
 	switch {
 	case rule.Enforce && rule.RejectMissing:

@@ -74,7 +74,7 @@ func (c *checker) emulates() bool {
 
 // promises returns what each kind of producer gets.
 func promises(cluster Cluster, plan Plan, emulates bool) []Producer {
-	stamp, enforces := plan.Stamp && plan.StampExcept != "*", plan.enforces()
+	stamp, enforces := plan.Stamp && plan.StampExcept != "*", plan.Rules.Enforces()
 	rarely := ""
 	if emulates {
 		cluster.Idempotence = Yes

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,26 +10,9 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
-// enforces reports whether one of the rules leaves records out.
-func (p *Plan) enforces() bool {
-	return slices.ContainsFunc(p.Rules, func(r Rule) bool { return r.Enforce })
-}
-
-// ruleIndex returns the index of the rule for a topic, or −1 if there is none.
-func (p *Plan) ruleIndex(topic string) int {
-	return slices.IndexFunc(p.Rules, func(r Rule) bool { return r.Has(topic) })
-}
-
-// names reports whether the rule has a topic's whole name, and not only a pattern for it.
-func (r *Rule) names(topic string) bool { return slices.Contains(strings.Split(r.Topics, ","), topic) }
-
-// skipsCompacted reports whether the rule is not enforced on compacted topics, because it
-// identifies records only by their record key or content.
-func (r *Rule) skipsCompacted() bool {
-	if r.OnCompacted {
-		return false
-	}
-	return r.By == "key" || r.By == "content" || r.Identity != nil && r.Identity.OnlyKeyOrContent()
+// hasWholeName reports whether a rule has a topic's whole name, and not only a pattern for it.
+func hasWholeName(r *Rule, topic string) bool {
+	return slices.Contains(strings.Split(string(r.Topics), ","), topic)
 }
 
 // NoRules reports that IDEMPOTENCY_KEYS_FILE has no rule.
@@ -40,7 +22,7 @@ func (r *Report) NoRules() { r.warnOfUnseen(notice.RulesFileEmpty.Text, notice.R
 // says enforce, and otherwise a warning.
 func (c *checker) cannotEnforce(why, do string) {
 	switch {
-	case c.plan.enforces():
+	case c.plan.Rules.Enforces():
 		c.Problem("the rules can't be enforced: "+why, do)
 	case len(c.plan.Rules) > 0:
 		c.Note("the rules can only observe: "+why, do)
@@ -58,33 +40,33 @@ func (c *checker) checkRuleTopics(all []topic) {
 	var shortRetention, shortForRule, compacted, failing, risky, noID, replayed []string
 	used := make(map[*Rule]bool)
 	for _, t := range all {
-		n := c.plan.ruleIndex(t.name)
+		n := c.plan.Rules.Index(t.name)
 		if n < 0 {
 			continue
 		}
 		rule := &c.plan.Rules[n]
 		used[rule] = true
-		if rule.skipsCompacted() && t.compacts() && !t.unenforceable {
+		if rule.SkipsCompacted() && t.compacts() && !t.unenforceable {
 			compacted = append(compacted, t.name)
 		}
 		if !rule.Enforce {
 			continue
 		}
-		if t.compacts() && !rule.skipsCompacted() {
+		if t.compacts() && !rule.SkipsCompacted() {
 			replayed = append(replayed, t.name)
 		}
 		if t.lacksID {
 			noID = append(noID, t.name)
 		}
 		switch {
-		case !t.lacks(describeConfigs), !rule.skipsCompacted():
+		case !t.lacks(describeConfigs), !rule.SkipsCompacted():
 		case rule.By == "content":
 			risky = append(risky, t.name)
 		default:
 			failing = append(failing, t.name)
 		}
 		retentionMs, err := strconv.ParseInt(t.settings[retention], 10, 64)
-		if err == nil && retentionMs >= 0 && retentionMs < cmp.Or(rule.Window, c.plan.Window).Milliseconds() && strings.Contains(t.settings[policy], "delete") {
+		if err == nil && retentionMs >= 0 && retentionMs < rule.IDWindow().Milliseconds() && strings.Contains(t.settings[policy], "delete") {
 			if rule.Window > 0 {
 				shortForRule = append(shortForRule, t.name)
 			} else {
@@ -104,7 +86,7 @@ func (c *checker) checkRuleTopics(all []topic) {
 		"set retention.ms of these topics to a longer time, or window= to a shorter one")
 	for i := range c.plan.Rules {
 		if rule := &c.plan.Rules[i]; len(all) > 0 {
-			c.checkNames(match.Topics(rule.Topics), used[rule])
+			c.checkNames(rule.Topics, used[rule])
 		}
 	}
 }
@@ -133,7 +115,7 @@ func (c *checker) checkNames(list match.Topics, used bool) {
 // checkDoubts reports the names that are probably mistakes, unless they match a topic.
 func (c *checker) checkDoubts() {
 	for _, rule := range c.plan.Rules {
-		for _, doubt := range match.Topics(rule.Topics).Doubts() {
+		for _, doubt := range rule.Topics.Doubts() {
 			if !c.sees(doubt.Pattern) {
 				c.Problem(fmt.Sprintf("%s in the rule for %s matches no topic", doubt.Pattern, rule.Topics), doubt.Why)
 			}

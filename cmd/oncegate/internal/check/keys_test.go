@@ -64,7 +64,7 @@ func (o orders) check(t *testing.T, rules ...Rule) *Report {
 func TestReportNamesWhatIsNotProtected(t *testing.T) {
 	t.Parallel()
 	rule := func(topics, by string, enforce bool) []Rule {
-		return []Rule{{Topics: topics, Has: func(topic string) bool { return topic == topics }, By: by, Enforce: enforce}}
+		return []Rule{{Topics: match.Topics(topics), By: by, Enforce: enforce}}
 	}
 	onCompacted := rule("orders", "key", true)
 	onCompacted[0].OnCompacted = true
@@ -113,7 +113,7 @@ func TestReportNamesWhatIsNotProtected(t *testing.T) {
 func TestRuleThatWorksOnSomeTopics(t *testing.T) {
 	t.Parallel()
 	for topics, ready := range map[string]bool{"*": true, "orders": true, "orders,state": false, "sta*": false} {
-		c := checker{Report: New(), plan: Plan{Rules: []Rule{{Topics: topics, Has: match.Topics(topics).Has, By: "content", Enforce: true}}}}
+		c := checker{Report: New(), plan: Plan{Rules: []Rule{{Topics: match.Topics(topics), By: "content", Enforce: true}}}}
 		c.checkEnforcement([]topic{{name: "orders", rights: -1}, {name: "state", rights: -1, settings: map[string]string{policy: "compact"}}})
 		if c.Ready != ready {
 			t.Errorf("%s:\n%s", topics, c.Report)

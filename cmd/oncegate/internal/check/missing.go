@@ -80,7 +80,7 @@ func (c *checker) checkMissing(ctx context.Context, isCounted map[*Rule]bool) {
 	defer cancel()
 	for n := range c.plan.Rules {
 		rule := &c.plan.Rules[n]
-		if rule.Identity != nil && c.hasLetters(rule) && (!rule.needsRegistry() || c.plan.Registry != nil) {
+		if rule.ID() != nil && c.hasLetters(rule) && (!rule.NeedsRegistry() || c.plan.Registry != nil) {
 			histories[n] = c.checkOtherIDs(early, n)
 		}
 	}
@@ -127,14 +127,14 @@ func (c *checker) noteUnread(rule *Rule, err error) {
 // recentLetters returns what rule n has skipped, by topic. After an error, it returns what it has seen.
 func (c *checker) recentLetters(ctx context.Context, n int) (map[string]*skipped, error) {
 	rule, now := &c.plan.Rules[n], time.Now()
-	since := now.Add(-max(minRecent, cmp.Or(rule.Window, c.plan.Window)))
+	since := now.Add(-max(minRecent, rule.IDWindow()))
 	letters, err := audit.OpenTopic(ctx, c.client, rule.DeadLetter, audit.Selection{Since: since})
 	if err != nil {
 		return nil, err
 	}
 	all := make(map[string]*skipped)
 	return all, eachLetter(ctx, letters, func(l *deadletter.Letter, written int64) {
-		if written < since.UnixMilli() || c.plan.ruleIndex(l.Topic) != n {
+		if written < since.UnixMilli() || c.plan.Rules.Index(l.Topic) != n {
 			return
 		}
 		s := all[l.Topic]
@@ -158,7 +158,7 @@ func (c *checker) checkSkipped(ctx context.Context, s *skipped) {
 	}
 	since := s.since.UTC().Format("2006-01-02T15:04Z")
 	do := conflictsCommand(s.topic) + " shows them, and how to put each back or dismiss it"
-	if s.rule.Compare == nil {
+	if s.rule.Compare == "" {
 		do = "they may be repeats with a new time: name what must be equal with compare= in the rule. Then " + do
 	}
 	var err error
@@ -192,7 +192,7 @@ func (c *checker) checkLost(s *skipped, err error) {
 	}
 	c.warnOfMissing(fmt.Sprintf("skipped messages that %s lacks, since its log has gone back or it was created again: %s", s.topic, count),
 		fmt.Sprintf("docs/skipped.md#a-log-that-went-back has the way back. It begins with 'oncegate restore --topic %s --by %s --since %s --dry-run'",
-			s.topic, printable.ShellWord(s.rule.Identity.String()), since.UTC().Format(time.RFC3339)))
+			s.topic, printable.ShellWord(s.rule.Identity()), since.UTC().Format(time.RFC3339)))
 }
 
 // compareSkipped returns the places of the conflicts that the topic lacks, with and without an original.
@@ -201,10 +201,7 @@ func (c *checker) compareSkipped(ctx context.Context, s *skipped) (missing, unco
 		return nil, nil, errTooMany
 	}
 	job := c.newJob(s.rule, s.topic)
-	job.By.Compare = "content"
-	if s.rule.Compare != nil {
-		job.By.Compare = s.rule.Compare.String()
-	}
+	job.By.Compare = cmp.Or(s.rule.Compare, "content")
 	job.Letters, job.Since = s.letters, s.since
 	job.Rule, job.OnlyConflicts = job.By, true
 	job.Topic, err = c.openExtent(ctx, s.topic, s.all, job.Window)

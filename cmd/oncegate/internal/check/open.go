@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,11 +12,6 @@ import (
 )
 
 // This file counts the open conflicts, as a running Oncegate does.
-
-// keepsConflictsOpen reports whether the rule's conflicts wait for a decision.
-func (r *Rule) keepsConflictsOpen() bool {
-	return r.Identity != nil && r.Compare != nil && r.DeadLetter != "" && !r.DropConflicts
-}
 
 // checkOpen returns the rules whose open conflicts it has counted.
 func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visit) (isCounted map[*Rule]bool) {
@@ -31,7 +25,7 @@ func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visi
 	c.OpenConflicts = &sum
 	for n := range c.plan.Rules {
 		rule := &c.plan.Rules[n]
-		if !rule.keepsConflictsOpen() {
+		if !rule.KeepsConflictsOpen() {
 			continue
 		}
 		count, err := c.countOpen(ctx, visitedCluster{cluster, first}, n)
@@ -48,7 +42,7 @@ func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visi
 			commands = append(commands, conflictsCommand(topic))
 		}
 		if count.Open > 0 {
-			c.warnOfMissing(fmt.Sprintf("open conflicts of %s: %s", printable.Text(rule.Topics), count.Number()),
+			c.warnOfMissing(fmt.Sprintf("open conflicts of %s: %s", printable.Text(string(rule.Topics)), count.Number()),
 				"put each back, or dismiss it; begin with "+strings.Join(commands, " and "))
 		}
 	}
@@ -60,19 +54,12 @@ func (c *checker) countOpen(ctx context.Context, cluster visitedCluster, n int) 
 	switch {
 	case cluster.Guarded():
 		return inbox.Count{}, errors.New("Kafka asks for a login")
-	case rule.needsRegistry() && c.plan.Registry == nil:
+	case rule.NeedsRegistry() && c.plan.Registry == nil:
 		return inbox.Count{}, errors.New("the Schema Registry can't be used")
 	}
 	ctx, cancel := c.timeForLetters(ctx)
 	defer cancel()
-	counter := inbox.NewCounter(cluster, rule.DeadLetter, &inbox.Rule{
-		Has:        func(topic string) bool { return c.plan.ruleIndex(topic) == n },
-		Identity:   rule.Identity,
-		Compare:    rule.Compare,
-		Window:     cmp.Or(rule.Window, c.plan.Window),
-		Deliveries: rule.Deliveries,
-		Registry:   c.plan.Registry,
-	})
+	counter := inbox.NewCounter(cluster, rule.DeadLetter, inbox.RuleOf(c.plan.Rules, n, c.plan.Registry))
 	defer counter.Close()
 	return counter.Count(ctx)
 }

@@ -43,13 +43,13 @@ func (c *checker) readHistory(ctx context.Context, n int) (h *history, err error
 			h.decisions++
 		}
 		l, ok := deadletter.Unwrap(record)
-		if !ok || c.plan.ruleIndex(l.Topic) != n {
+		if !ok || c.plan.Rules.Index(l.Topic) != n {
 			continue
 		}
 		if l.Differs {
 			h.marked++
 		}
-		if _, by, _ := strings.Cut(l.Rule, " "); by != rule.Identity.String() {
+		if _, by, _ := strings.Cut(l.Rule, " "); by != rule.Identity() {
 			h.byOtherID[l.Topic] = cmp.Or(h.byOtherID[l.Topic], new(extent))
 			h.byOtherID[l.Topic].add(&l, e.Timestamp)
 		}
@@ -62,11 +62,9 @@ var errTooMany = errors.New("they are too many")
 
 // newJob returns a job that writes nothing, without its topics.
 func (c *checker) newJob(rule *Rule, topic string) *restore.Job {
-	job := &restore.Job{Window: cmp.Or(rule.Window, c.plan.Window), Send: func([]deadletter.Message) error { return nil }}
-	job.By = &records.Identity{By: records.ByParts, Parts: rule.Identity.String(), Topic: topic, Registry: c.plan.Registry, Deliveries: rule.Deliveries}
-	if rule.Compare != nil {
-		job.Inbox = job.InboxRule(rule.Identity, rule.Compare)
-	}
+	job := &restore.Job{Send: func([]deadletter.Message) error { return nil }}
+	job.By = &records.Identity{By: records.ByParts, Parts: rule.Identity(), Topic: topic, Registry: c.plan.Registry, Deliveries: rule.Deliveries}
+	job.Follow(*rule)
 	return job
 }
 
@@ -93,7 +91,7 @@ func (c *checker) checkOtherIDs(ctx context.Context, n int) *history {
 			continue
 		}
 		what := "messages of " + name + " that were skipped under another identity"
-		id := printable.Text(rule.Identity.String())
+		id := printable.Text(rule.Identity())
 		do := "if that was a wrong id, begin with 'oncegate restore --topic " + name + " --by " + printable.ShellWord(id) + " --dry-run'; docs/skipped.md#a-wrong-id has the steps"
 		r, err := c.compareOtherIDs(ctx, rule, name, h)
 		missing := r.Restored - r.WithoutID

@@ -15,7 +15,7 @@ import (
 // record, but differ from it.
 func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	count := func(n int) string { return fmt.Sprintf("%d of the newest %d records of %s", n, s.Records, s.Topic) }
-	same := "have the " + printable.Text(rule.Identity.String()) + " of an earlier one, but differ in " + fields.Some(s.DifferIn)
+	same := "have the " + printable.Text(rule.Identity()) + " of an earlier one, but differ in " + fields.Some(s.DifferIn)
 	findID := "'oncegate audit --topic " + s.Topic + " --suggest' looks for a better id"
 	addCompare := "add compare=" + cmp.Or(s.Compare, "PARTS") + " to the rule"
 
@@ -35,11 +35,11 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 	}
 	accept := "add conflict=drop, or name what must be equal with compare="
 	switch {
-	case rule.Compare != nil:
+	case rule.Compare != "":
 		accept = "remove the parts that change from compare="
 	case rule.RejectConflicts:
 		accept = "add dead-letter=TOPIC"
-	case rule.Identity.HasContent():
+	case rule.ID().HasContent():
 		accept = "add dead-letter=TOPIC; if not, add the header to the identity, " + notice.OnlyIfKept
 	}
 	if s.lettersUnread {
@@ -73,7 +73,7 @@ func (c *checker) checkCompared(rule *Rule, s *Sample) {
 	}
 	if s.uncompared > 0 {
 		c.Note(fmt.Sprintf("enforce would skip %d of the newest %d records of %s as repeats: they have the %s and the %s of an earlier one, but differ in %s",
-			s.uncompared, s.Records, s.Topic, printable.Text(rule.Identity.String()), printable.Text(rule.Compare.String()), fields.Some(s.ignoredIn)),
+			s.uncompared, s.Records, s.Topic, printable.Text(rule.Identity()), printable.Text(rule.Compare), fields.Some(s.ignoredIn)),
 			"if they are messages of their own, correct the rule: add a part to compare= or to the id, "+notice.OnlyIfKept)
 	}
 }

@@ -13,7 +13,7 @@ func (c *checker) checkReplicas(all []topic, isLimited bool) {
 	}
 	var withRule, others []string
 	for _, t := range all {
-		n := c.plan.ruleIndex(t.name)
+		n := c.plan.Rules.Index(t.name)
 		switch {
 		case t.lacks(write) || !t.lacksReplicas(isLimited):
 		case n >= 0 && c.plan.Rules[n].Enforce && !t.unenforceable:

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -69,8 +68,8 @@ func (c *checker) checkRoom(ctx context.Context, all []topic, room Room) []*Esti
 	var unknown []string
 	for i := range all {
 		t := &all[i]
-		if n := c.plan.ruleIndex(t.name); n >= 0 {
-			ids, err := logs.inWindow(ctx, t, c.plan.windowOf(n))
+		if n := c.plan.Rules.Index(t.name); n >= 0 {
+			ids, err := logs.inWindow(ctx, t, c.plan.Rules[n].IDWindow())
 			if err != nil {
 				unknown = append(unknown, t.name)
 			}
@@ -80,7 +79,7 @@ func (c *checker) checkRoom(ctx context.Context, all []topic, room Room) []*Esti
 	}
 	reportTopics(unknown, c.Note, "the rate of %s is not known, so the ids may need more room than estimated", "run the check again")
 	for n, rule := range c.plan.Rules {
-		ids, window := wanted[rule.Enforce][n], c.plan.windowOf(n)
+		ids, window := wanted[rule.Enforce][n], rule.IDWindow()
 		if ids == 0 {
 			continue
 		}
@@ -120,8 +119,6 @@ func (r *Report) StoreRoom(used, limit int64) {
 		r.warnOfUnseen(fmt.Sprintf("the shared store uses %d%% of its maxmemory%s", 100*used/limit, effect), remedy)
 	}
 }
-
-func (p *Plan) windowOf(rule int) time.Duration { return cmp.Or(p.Rules[rule].Window, p.Window) }
 
 // minRateSpan is the shortest time from which a rate is computed. A few messages in a new topic say
 // nothing about its rate.

@@ -78,7 +78,7 @@ func (c *checker) checkSampled(ctx context.Context, s *skipped) (hasLost bool, e
 		return false, err
 	}
 	losses, whole := restore.NewLosses(t, c.plan.Registry), t.Ranges
-	p := pairing{by: s.rule.Identity, reader: identity.Reader{Registry: c.plan.Registry, Topic: s.topic}, waiting: make(map[string][]*restore.Letter)}
+	p := pairing{by: s.rule.ID(), reader: identity.Reader{Registry: c.plan.Registry, Topic: s.topic}, waiting: make(map[string][]*restore.Letter)}
 	for _, l := range s.repeats.letters {
 		losses.Expect(ctx, l)
 		p.expect(ctx, l)

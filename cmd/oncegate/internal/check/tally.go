@@ -50,9 +50,9 @@ type row struct {
 func newTally(rule *Rule, plan *Plan, topic string) *tally {
 	return &tally{
 		Sample:   Sample{Topic: topic, Names: []string{}},
-		id:       rule.Identity,
-		compare:  rule.Compare,
-		window:   cmp.Or(rule.Window, plan.Window),
+		id:       rule.ID(),
+		compare:  rule.Compared(),
+		window:   rule.IDWindow(),
 		reader:   identity.Reader{Registry: plan.Registry, Topic: topic},
 		seed:     maphash.MakeSeed(),
 		contents: make(map[uint64]uint64),

@@ -55,7 +55,7 @@ func (t *topic) compacts() bool { return strings.Contains(t.settings[policy], "c
 func (c *checker) checkTopics(ctx context.Context, from *visit) {
 	all, err := c.listTopics(ctx, from)
 	switch {
-	case err != nil && c.plan.enforces():
+	case err != nil && c.plan.Rules.Enforces():
 		c.Problem(fmt.Sprintf("the topics could not be listed, so the rules were not tried: %v", err), "run the check again")
 	case err != nil:
 		c.warnOfUnseen(fmt.Sprintf("the rights on topics were not checked: %v", err), "run the check again")

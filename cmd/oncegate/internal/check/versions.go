@@ -20,7 +20,7 @@ func (c *checker) checkVersions(all []*visit) {
 			named[lack.Error()] = true
 			text := v.name() + ": " + lack.Error()
 			switch {
-			case lack.Need == versions.ForReading && c.plan.enforces():
+			case lack.Need == versions.ForReading && c.plan.Rules.Enforces():
 				c.Problem(text+"; an enforced rule needs it", lackRemedy)
 			case lack.Need == versions.ForReading:
 				c.warnOfUnseen(text+"; Oncegate can't look whether a batch is stored, so some retries are stored twice", lackRemedy)

@@ -18,7 +18,7 @@ import (
 func TestReportNamesARequestWithoutACommonVersion(t *testing.T) {
 	t.Parallel()
 	brokers := fake.Start(t, kfake.SeedTopics(1, "orders", "letters")).ListenAddrs()
-	enforced := []Rule{{Topics: "orders", Has: func(topic string) bool { return topic == "orders" }, By: "content", Enforce: true, DeadLetter: "letters"}}
+	enforced := []Rule{{Topics: "orders", By: "header", Enforce: true, DeadLetter: "letters"}}
 	for _, c := range []struct {
 		offers        tap.Ranges
 		rules         []Rule

@@ -113,7 +113,7 @@ const OwnIDs = "each pod has idempotency keys of its own"
 func idWarnings(w *podOptions, settings map[string]string) []string {
 	const store = "IDEMPOTENCY_STORE"
 	c := load(settings, "IDEMPOTENCY_KEYS", store)
-	enforces := slices.ContainsFunc(c.IdempotencyKeys, func(r config.KeyRule) bool { return r.Enforce })
+	enforces := c.IdempotencyKeys.Enforces()
 	if c.IdempotencyStore.Addresses != nil || !enforces && settings["IDEMPOTENCY_KEYS_FILE"] == "" {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/sorting"
@@ -93,7 +94,7 @@ func withRule(rule *proxy.RuleState, topic, command string) string {
 	if rule.Rule.Precaution == "on" { // or a conflict could replace a newer value
 		text += " precaution=on"
 	}
-	return "IDEMPOTENCY_KEYS=" + printable.ShellWord(text) + " " + command
+	return config.RulesForShell(text, match.Deliveries(rule.Rule.Deliveries)) + command
 }
 
 // identityOf returns the identity in a rule's name.
