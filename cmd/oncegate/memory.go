@@ -5,6 +5,7 @@ import (
 	"os"
 	"runtime/debug"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config"
 )
 
@@ -12,7 +13,7 @@ import (
 // works harder before the kernel kills the process. GOMEMLIMIT has priority.
 // It returns the limit in bytes, or 0 if it set none.
 func limitMemory(root fs.FS) int64 {
-	limit := containerMemory(root)
+	limit := setup.ContainerMemory(root)
 	if limit == 0 || os.Getenv("GOMEMLIMIT") != "" {
 		return 0
 	}

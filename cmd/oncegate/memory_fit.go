@@ -9,6 +9,7 @@ import (
 	"runtime/debug"
 	"syscall"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config"
 )
 
@@ -23,7 +24,7 @@ func loadSettings(environ []string) (config.Config, []string, error) {
 
 // fitMemory fits cfg to the container's limit, or to GOMEMLIMIT if that is lower. It warns if that fails.
 func fitMemory(cfg *config.Config, environ []string, root fs.FS) (warnings []string) {
-	m := config.Memory{Limit: config.UsableMemory(containerMemory(root)), HoldsState: isInMemory(cfg.StateDir)}
+	m := config.Memory{Limit: config.UsableMemory(setup.ContainerMemory(root)), HoldsState: isInMemory(cfg.StateDir)}
 	isOwn := false
 	if own := debug.SetMemoryLimit(-1); os.Getenv("GOMEMLIMIT") != "" && own < math.MaxInt64 && (m.Limit == 0 || own < m.Limit) {
 		m, isOwn = config.Memory{Limit: own}, true

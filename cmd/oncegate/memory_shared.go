@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"runtime/debug"
 	"time"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 )
 
 // leaveRoomForState lowers the garbage collector's limit by the container's use of tmpfs, until ctx
@@ -18,7 +20,7 @@ func leaveRoomForState(ctx context.Context, root fs.FS, limit int64) {
 	defer tick.Stop()
 	for {
 		// With a limit near zero, the collector would run without a pause.
-		debug.SetMemoryLimit(max(limit-sharedMemory(root), limit/8))
+		debug.SetMemoryLimit(max(limit-setup.SharedMemory(root), limit/8))
 		select {
 		case <-ctx.Done():
 			return

@@ -1,4 +1,4 @@
-package main
+package setup
 
 import (
 	"io/fs"
@@ -16,10 +16,10 @@ const (
 	groupsV1 = "sys/fs/cgroup/memory"
 )
 
-// containerMemory returns the smallest memory limit of the control groups that
+// ContainerMemory returns the smallest memory limit of the control groups that
 // this process is in, in bytes, or 0 if there is none. Groups are nested, and the
 // limit of each one above holds, too.
-func containerMemory(root fs.FS) int64 {
+func ContainerMemory(root fs.FS) int64 {
 	smallest := int64(math.MaxInt64)
 	note := func(limit int64) {
 		if limit > 0 && limit < 1<<50 { // more memory than any machine has means no limit
@@ -39,11 +39,17 @@ func containerMemory(root fs.FS) int64 {
 	return smallest
 }
 
-// sharedMemory returns how many bytes of tmpfs are charged to this process's control group.
-func sharedMemory(root fs.FS) int64 {
+// SharedMemory returns how many bytes of tmpfs are charged to this process's control group.
+func SharedMemory(root fs.FS) int64 {
 	v1, v2 := ownGroups(root)
 	// Only one of the versions controls memory.
 	return max(readNumber(root, v1+"/memory.stat", "shmem "), readNumber(root, v2+"/memory.stat", "shmem "))
+}
+
+// usedMemory returns how many bytes of this process's control group the kernel can't take back.
+func usedMemory(root fs.FS) int64 {
+	v1, v2 := ownGroups(root)
+	return max(readNumber(root, v1+"/memory.stat", "rss "), readNumber(root, v2+"/memory.stat", "anon ")) + SharedMemory(root)
 }
 
 // ownGroups returns the folders of this process's control groups of version 1 and 2. They may not exist.
