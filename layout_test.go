@@ -20,15 +20,16 @@ const module = "github.com/oncegate/oncegate/"
 // allowed lists every package of the product, and which of our packages it may import, by their names.
 // Besides, all may import those in everywhere.
 var allowed = map[string]string{
-	"cmd/oncegate":                        "auditing certs check config counts credentials deadletter demo filling identity inbox inject journal kafkalog keyed keystore match peer proxy records redirect setup telemetry upstream",
-	"cmd/oncegate/internal/auditing":      "audit config deadletter export fields find identity idtext match records restore scan setup suggest upstream",
+	"cmd/oncegate":                        "auditing certs check command config counts credentials deadletter demo filling identity inbox inject journal kafkalog keyed keystore match peer proxy records redirect setup telemetry upstream",
+	"cmd/oncegate/internal/auditing":      "audit command config deadletter export fields find identity idtext match records restore scan setup suggest upstream",
 	"cmd/oncegate/internal/setup":         "certs config identity oauth upstream",
-	"cmd/oncegate/internal/check":         "audit config deadletter fields identity inbox journal kafkalog match ports records restore sizing upstream",
+	"cmd/oncegate/internal/check":         "audit command config deadletter fields identity inbox journal kafkalog match ports records restore sizing upstream",
+	"cmd/oncegate/internal/command":       "config match",
 	"cmd/oncegate/internal/demo":          "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":        "certs config limit origin",
 	"cmd/oncegate/internal/limit":         "",
 	"cmd/oncegate/internal/redirect":      "",
-	"cmd/oncegate/internal/telemetry":     "cold config conflicts counts dedup identity inbox keyed ledger limit match proxy records sizing stats upstream",
+	"cmd/oncegate/internal/telemetry":     "cold command config conflicts counts dedup identity inbox keyed ledger limit match proxy records sizing stats upstream",
 	"cmd/oncegate/internal/ui":            "",
 	"dedup":                               "",
 	"dedup/cold":                          "dedup",

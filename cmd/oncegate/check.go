@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/command"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
@@ -91,7 +92,7 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		fmt.Fprintf(stderr, "oncegate check: %v\n'oncegate check -h' says how to use it\n", err)
 		return 2
 	}
-	report := checkKafka(ctx, cluster.Environ(), *strict)
+	report := checkKafka(ctx, &cluster, *strict)
 	if *asJSON {
 		out := json.NewEncoder(stdout)
 		out.SetIndent("", "  ")
@@ -112,8 +113,8 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 
 // checkKafka checks the settings, and then everything that they name: files, the Kafka cluster, the
 // shared store, ports and STATE_DIR.
-func checkKafka(ctx context.Context, environ []string, isStrict bool) *check.Report {
-	report := check.New()
+func checkKafka(ctx context.Context, cluster *setup.ClusterFlags, isStrict bool) *check.Report {
+	report, environ := check.New(), cluster.Environ()
 	cfg, warnings, err := loadSettings(environ)
 	for _, w := range warnings {
 		if !slices.Contains(cfg.IdempotencyKeys.Warnings(), w) { // these are checked below
@@ -141,6 +142,7 @@ func checkKafka(ctx context.Context, environ []string, isStrict bool) *check.Rep
 	if up := setup.Upstream(&cfg, zap.NewNop()); up.Check() == nil {
 		plan := planOf(&cfg, report)
 		plan.ReadsAll = isStrict
+		plan.Commands = command.ForTool(&cfg, cluster.Brokers, cluster.Properties)
 		if plan.Registry != nil {
 			defer plan.Registry.Close()
 		}

@@ -56,16 +56,6 @@ func keyRules(from config.KeyRules) []keyed.Rule {
 	return rules
 }
 
-// acceptingConflicts returns the names of the rules that say conflict=drop.
-func acceptingConflicts(rules config.KeyRules) (names []string) {
-	for i, r := range keyRules(rules) {
-		if rules[i].DropConflicts {
-			names = append(names, r.Name().String())
-		}
-	}
-	return names
-}
-
 // logKeyRules logs each rule with its options.
 func logKeyRules(rules config.KeyRules, log *zap.Logger) {
 	for i, r := range rules {

@@ -29,9 +29,8 @@ type conflictWatches struct {
 
 type conflictWatch struct {
 	*telemetry.OpenConflicts
-	topics string
-	terms  string // see termsOf
-	stop   context.CancelFunc
+	terms string // see termsOf
+	stop  context.CancelFunc
 }
 
 // follow sets the rules that apply from now on. Only one goroutine may call it at a time.
@@ -58,13 +57,13 @@ func (all *conflictWatches) follow(ctx context.Context, rules config.KeyRules) {
 func (all *conflictWatches) watchFor(ctx context.Context, rules config.KeyRules, n int) conflictWatch {
 	r := rules[n]
 	rule := inbox.RuleOf(rules, n, all.keys.Registry)
-	w := conflictWatch{topics: string(r.Topics), terms: termsOf(rules, n, rule)}
+	w := conflictWatch{terms: termsOf(rules, n, rule)}
 	var earlier inbox.Count
 	for _, old := range all.running {
 		if old.terms == w.terms {
 			return old
 		}
-		if old.topics == w.topics && old.DeadLetter == r.DeadLetter { // a change of the rule must not interrupt the alarm
+		if old.Topics == string(r.Topics) && old.DeadLetter == r.DeadLetter { // a change of the rule must not interrupt the alarm
 			earlier = old.Status().Count
 		}
 	}
@@ -72,6 +71,7 @@ func (all *conflictWatches) watchFor(ctx context.Context, rules config.KeyRules,
 	w.OpenConflicts = &telemetry.OpenConflicts{
 		Watch:      inbox.NewWatch(counter, earlier),
 		Rule:       keyRules(rules)[n].Name().String(),
+		Topics:     string(r.Topics),
 		DeadLetter: r.DeadLetter,
 		Has:        rule.Has,
 	}

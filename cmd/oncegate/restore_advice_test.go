@@ -101,3 +101,17 @@ func TestFindSaysThatADeletedOriginalWasStored(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+// A wrong id has skipped two payments. The record key of one has got a later value, so restore leaves that one out.
+func TestTheCheckAdvisesARestoreThatWorksWithPrecaution(t *testing.T) {
+	const rule = "payments json:id enforce precaution=on dead-letter=left-out"
+	broker, send := ruledPayments(t, strings.Replace(rule, "json:id", "json:amount", 1))
+	send(sentPayment("a", "1", 5, 0), sentPayment("b", "2", 6, 0))
+	send(sentPayment("c", "1", 5, 1), sentPayment("d", "2", 6, 1))
+	send(sentPayment("e", "2", 7, 2))
+	checkWith(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS="+rule)
+	said := expectCommand(t, "check kafka --strict", 1, "whose json:id it lacks: 1", "restore leaves out the 1 whose record key")
+	dryRun := advisedRestore.FindStringSubmatch(said)
+	expectCommand(t, strings.TrimSuffix(dryRun[0], " --dry-run"+dryRun[1]), 1, "put back into payments: 1\n")
+	expectCommand(t, "check kafka --strict", 1, "!it lacks", "not in payments, and have no original there: 1, at 0/1")
+}

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/command"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/config"
@@ -113,9 +114,9 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 	}
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
 	health.Warnings, health.Log = page, log
-	health.CommandPrefix = setup.CommandPrefix(cfg)
+	health.Commands = command.ForPage(cfg)
 	health.Registry, health.ForwardsUnchecked = settings.Keys.Registry, settings.Keys.Forward
-	health.AcceptConflicts(acceptingConflicts(cfg.IdempotencyKeys))
+	health.FollowRules(cfg.IdempotencyKeys)
 	letters := watchDeadLetters(quit, deadletter.Kafka{Cluster: cluster}, cluster.Ready(), page, log)
 	handler := withProblems(health, p, &settings, cfg, letters, misspeltProtection(warnings))
 	handler = withStartup(handler, cfg.StateDir, log)
@@ -156,7 +157,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 	conflicts.follow(quit, cfg.IdempotencyKeys)
 	useRules := func(rules config.KeyRules) {
 		p.SetKeyRules(keyRules(rules))
-		health.AcceptConflicts(acceptingConflicts(rules))
+		health.FollowRules(rules)
 		warnOfOwnIDs(cfg, rules, page, log)
 		letters.follow(rules)
 		conflicts.follow(quit, rules)

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
-	"github.com/oncegate/oncegate/internal/ids/match"
-	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // This file says what a rule means. The running Oncegate and the tools must agree on that, so none of them has a rule type of its own.
@@ -57,13 +55,4 @@ func (all KeyRules) DeadLetterTopics() (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
-}
-
-// RulesForShell returns the settings that give a command these rules, as a shell takes them in front of it.
-func RulesForShell(rules string, deliveries match.Deliveries) string {
-	text := "IDEMPOTENCY_KEYS=" + printable.ShellWord(rules) + " "
-	if deliveries != "" {
-		text += "IDEMPOTENCY_DELIVERY_HEADERS=" + printable.ShellWord(string(deliveries)) + " "
-	}
-	return text
 }

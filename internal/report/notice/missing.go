@@ -8,11 +8,14 @@ const (
 	LossGuide    = SkippedGuide + "#a-log-that-went-back"
 )
 
+// ConflictsCommand stands in remedies. Where topic and settings are known, the whole command replaces it.
+const ConflictsCommand = "'oncegate restore --topic TOPIC --conflicts --dry-run'"
+
 var (
 	// OpenConflicts is declared before a process's own notices about conflicts, so the page shows its text.
 	OpenConflicts = aboutMissing.declare(Kind{
 		Text:   "skipped conflicts wait for a decision",
-		Remedy: "run 'oncegate restore --topic TOPIC --conflicts --dry-run', which says how to put each back or dismiss it (" + SkippedGuide + ")",
+		Remedy: "run " + ConflictsCommand + ", which says how to put each back or dismiss it (" + SkippedGuide + ")",
 		Level:  MayBeLost,
 		Ends:   CauseIsGone,
 		Cause:  OfRepeats,

@@ -64,7 +64,7 @@ var (
 	})
 	RepeatUncompared = aboutRepeats.declare(Kind{
 		Text:   "a message with a known id was skipped uncompared, since its original could not be read",
-		Remedy: "with a dead-letter topic, 'oncegate restore --topic TOPIC --conflicts --dry-run' shows whether it was a conflict",
+		Remedy: "with a dead-letter topic, " + ConflictsCommand + " shows whether it was a conflict",
 		Level:  MayBeLost,
 		Ends:   QuietDay,
 		Help:   "Oncegate [needs the original](rules.md#conflicts) after a change of `compare=`, or after a race. It was deleted, its offset is unknown, READ is missing, or Kafka was too slow. A dry run of `oncegate restore` shows whether the message was a conflict. Give Oncegate a user with READ on the topic, and keep its messages for the whole window",

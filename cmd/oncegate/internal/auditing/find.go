@@ -164,7 +164,7 @@ func (f *findFlags) find(ctx context.Context, stderr io.Writer) (*find.Report, e
 		p = newProgress(stderr, t.Total())
 		return p.read
 	}
-	report, err := find.Search(ctx, job, find.Commands{Restore: f.restoreCommand(), Conflicts: f.conflictsCommand, Lost: f.lostCommand})
+	report, err := find.Search(ctx, job, find.Commands{Restore: string(f.restoreCommand()), Conflicts: f.conflictsCommand, Lost: f.lostCommand})
 	if err == nil && lettersErr != nil {
 		report.Error = fmt.Sprintf("the dead letters were not read: %v", lettersErr)
 	}

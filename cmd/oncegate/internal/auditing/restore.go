@@ -92,7 +92,6 @@ func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 }
 
 func (f *restoreFlags) run(ctx context.Context, stdout, stderr io.Writer) (isUnsure bool, err error) {
-	f.settings = f.settingsInFront()
 	s := new(restoreSession)
 	defer s.close()
 	if err := s.open(ctx, f, stdout, stderr); err != nil {

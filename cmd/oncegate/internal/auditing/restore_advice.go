@@ -3,12 +3,10 @@ package auditing
 import (
 	"fmt"
 	"io"
-	"os"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/command"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
-	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/fields"
-	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
@@ -17,46 +15,23 @@ import (
 // comes after its condition.
 
 // restoreCommand returns the start of a command for the same topics.
-func (t *target) restoreCommand() string {
-	command := t.settings + "oncegate restore" + flagText("brokers", t.cluster.Brokers) + flagText("command-config", t.cluster.Properties)
-	if t.rule == nil || t.deadLetter != t.rule.DeadLetter {
-		command += flagText("dead-letter", t.deadLetter)
+func (t *target) restoreCommand() command.Line {
+	if t.rule != nil && t.deadLetter == t.rule.DeadLetter {
+		return t.commands.Restore(t.rule, t.topic, "")
 	}
-	return command + flagText("topic", t.topic)
-}
-
-// settingsInFront returns the rule for the next commands, if this one looks like the status page's. That has its settings in
-// front, so the shell does not keep them.
-func (f *restoreFlags) settingsInFront() string {
-	rules := os.Getenv("IDEMPOTENCY_KEYS")
-	if rules == "" || f.cluster.Brokers == "" {
-		return ""
-	}
-	return config.RulesForShell(rules, match.Deliveries(os.Getenv("IDEMPOTENCY_DELIVERY_HEADERS")))
-}
-
-// sinceFlag keeps a command from putting back an earlier letter, which was not shown.
-func (t *target) sinceFlag() string {
-	if t.since.IsZero() {
-		return ""
-	}
-	return flagText("since", t.sinceInUTC())
-}
-
-func flagText(name, value string) string {
-	if value == "" {
-		return ""
-	}
-	return " --" + name + " " + printable.ShellWord(value)
+	return t.commands.Restore(t.rule, t.topic, t.deadLetter)
 }
 
 // conflictsCommand returns the command that puts back the conflicts of some ids.
 func (t *target) conflictsCommand(ids []string) string {
-	command := t.restoreCommand() + " --conflicts" + t.sinceFlag()
-	for _, id := range ids {
-		command += flagText("id", id)
+	line := t.restoreCommand().Conflicts()
+	if !t.since.IsZero() { // or it would put back an earlier letter, which was not shown
+		line = line.With("since", t.sinceInUTC())
 	}
-	return command
+	for _, id := range ids {
+		line = line.With("id", id)
+	}
+	return string(line)
 }
 
 // conflictsAdvice says how to see only the conflicts.
@@ -77,7 +52,7 @@ func (f *restoreFlags) adviseOnConflicts(stdout io.Writer, r restore.Result) {
 	switch id := printable.Text(f.rule.ID().String()); {
 	case r.OtherID > 0:
 		fmt.Fprintf(stdout, "%d dead letters were skipped under another identity than %s. If that was a wrong id, more than the conflicts may be missing. Begin with:\n  %s --dry-run\n",
-			r.OtherID, id, f.restoreCommand()+flagText("by", id))
+			r.OtherID, id, f.restoreCommand().With("by", id))
 	case len(r.Apart) > 0 || r.Shown >= many:
 		fmt.Fprintf(stdout, "First check the rule: can two different messages rightly have the same %s?\n", id)
 		if len(r.Apart) > 0 {
@@ -92,18 +67,18 @@ func (f *restoreFlags) adviseOnConflicts(stdout io.Writer, r restore.Result) {
 
 // lostCommand returns the dry run for the letters from a time on whose originals Kafka has lost.
 func (t *target) lostCommand(by string, since int64) string {
-	return t.restoreCommand() + flagText("by", by) + flagText("since", *idtext.Time(max(1, since))) + " --dry-run"
+	return string(t.restoreCommand().With("by", by).With("since", *idtext.Time(max(1, since))).DryRun())
 }
 
 func (f *restoreFlags) adviseOnLostOriginals(stdout io.Writer, r restore.Result) {
 	if r.Lost == 0 {
 		return
 	}
-	command := f.lostCommand(f.identity().String(), r.LostSince)
+	line := command.Line(f.lostCommand(f.identity().String(), r.LostSince))
 	for _, id := range f.ids {
-		command += flagText("id", id)
+		line = line.With("id", id)
 	}
-	fmt.Fprintf(stdout, "docs/skipped.md#a-log-that-went-back has the way back. It begins with:\n  %s\n", printable.Text(command))
+	fmt.Fprintf(stdout, "docs/skipped.md#a-log-that-went-back has the way back. It begins with:\n  %s\n", printable.Text(string(line)))
 }
 
 // adviseAfterDryRun names the condition for writing. Oncegate can't see that a message was sent again with a new id.

@@ -70,8 +70,8 @@ func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 		}
 	}
 	doubt(int64(r.Undecided), "dead letters differ from the stored message with their id, and --by %s is the identity of the rule that skipped them. "+
-		"If their senders have used an id twice, %s. If the rule is wrong, name the right id; 'oncegate audit --topic %s --suggest' looks for one",
-		f.by, f.conflictsAdvice(), f.topic)
+		"If their senders have used an id twice, %s. If the rule is wrong, name the right id; %s looks for one",
+		f.by, f.conflictsAdvice(), f.commands.Suggest(f.topic).Quoted())
 	if f.dryRun && f.conflicts { // it has listed these, each with its own advice
 		r.Orphaned -= r.Noted
 		r.Noted, r.Untraceable, r.Outdated = 0, 0, 0
@@ -145,7 +145,7 @@ func (f *restoreFlags) printConflict(ctx context.Context, printer *export.Confli
 	if err := printer.Print(ctx, &c.Record, c.Stored, c.At, c.StoredAt); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(printer.Out, c.Advice(f.restoreCommand()))
+	_, err := fmt.Fprintln(printer.Out, c.Advice(string(f.restoreCommand())))
 	return err
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/command"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/config"
@@ -29,7 +30,7 @@ type target struct {
 	rule              *config.KeyRule    // nil if the settings have none for the topic
 	ids               []string
 	since             time.Time
-	settings          string // what the printed commands have in front; see settingsInFront
+	commands          command.Builder // connection sets it
 }
 
 const idHelp = "join the values of several parts by +; repeat the flag for more ids"
@@ -81,18 +82,16 @@ func (t *target) identity() *identity.Identity {
 }
 
 // connection reads the settings for connections to brokers. Errors in other settings are ignored.
-func (t *target) connection(command string, stderr io.Writer) (upstream.Config, error) {
+func (t *target) connection(verb string, stderr io.Writer) (upstream.Config, error) {
 	cfg, warnings, err := config.Load(connectionVariables(t.cluster.Environ()))
 	for _, w := range warnings {
-		fmt.Fprintf(stderr, "oncegate %s: %s\n", command, w)
+		fmt.Fprintf(stderr, "oncegate %s: %s\n", verb, w)
 	}
 	up := setup.Upstream(&cfg, zap.NewNop())
 	if err != nil {
 		return up, err
 	}
-	if t.settings != "" {
-		t.settings += setup.CommandPrefix(&cfg)
-	}
+	t.commands = command.ForTool(&cfg, t.cluster.Brokers, t.cluster.Properties)
 	return up, up.Check()
 }
 

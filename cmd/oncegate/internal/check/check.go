@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/command"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -39,10 +40,8 @@ type Plan struct {
 	OwnUsers bool               // clients log in to Oncegate
 	Rebuild  bool               // lost ids are read back from their topics
 	ReadsAll bool               // the dead letters are read however long that takes
+	Commands command.Builder
 }
-
-// Rule is a rule of the settings.
-type Rule = config.KeyRule
 
 type checker struct {
 	*Report

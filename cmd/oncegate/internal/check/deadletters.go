@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/upstream"
@@ -21,7 +22,7 @@ func (c *checker) checkDeadLetters(ctx context.Context, up upstream.Config, firs
 	kafka := deadletter.Kafka{Cluster: visitedCluster{cluster, first}}
 	var reported []deadletter.Problem
 	for _, name := range c.plan.Rules.DeadLetterTopics() {
-		enforced := slices.ContainsFunc(c.plan.Rules, func(r Rule) bool { return r.DeadLetter == name && r.Enforce })
+		enforced := slices.ContainsFunc(c.plan.Rules, func(r config.KeyRule) bool { return r.DeadLetter == name && r.Enforce })
 		report := c.Note
 		if enforced {
 			report = c.Problem
@@ -54,7 +55,7 @@ func (c visitedCluster) Guarded() bool { return c.first.metadata == nil }
 // isDeadLetterTopic reports whether a rule names a topic with dead-letter=. A second copy of a letter does no harm, so
 // Oncegate needs no right to read there.
 func (p *Plan) isDeadLetterTopic(name string) bool {
-	return slices.ContainsFunc(p.Rules, func(r Rule) bool { return r.DeadLetter == name })
+	return slices.ContainsFunc(p.Rules, func(r config.KeyRule) bool { return r.DeadLetter == name })
 }
 
 // sourcesOf returns some of the topics whose rules have this dead-letter topic.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/IBM/sarama"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/printable"
@@ -91,7 +92,7 @@ func (c *checker) checkIDs(ctx context.Context, all []topic) {
 }
 
 // checkSamples reports the topics in which a rule finds no ids, or could not look for them.
-func (c *checker) checkSamples(rule *Rule, found *RuleReport) {
+func (c *checker) checkSamples(rule *config.KeyRule, found *RuleReport) {
 	if rule.ID() == nil {
 		return
 	}
@@ -116,7 +117,7 @@ func (c *checker) checkSamples(rule *Rule, found *RuleReport) {
 		}
 	}
 	id := strings.ReplaceAll(printable.Text(rule.Identity()), "%", "%%")
-	findID := "correct the rule, or let the producers send the id; 'oncegate audit --topic TOPIC --suggest' looks for one"
+	findID := "correct the rule, or let the producers send the id; " + c.plan.Commands.Suggest("TOPIC").Quoted() + " looks for one"
 	if len(names) > 0 {
 		findID += ". The records have " + fields.Some(names)
 	}

@@ -6,12 +6,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
 // hasWholeName reports whether a rule has a topic's whole name, and not only a pattern for it.
-func hasWholeName(r *Rule, topic string) bool {
+func hasWholeName(r *config.KeyRule, topic string) bool {
 	return slices.Contains(strings.Split(string(r.Topics), ","), topic)
 }
 
@@ -38,7 +39,7 @@ func (c *checker) checkRuleTopics(all []topic) {
 		return
 	}
 	var shortRetention, shortForRule, compacted, failing, risky, noID, replayed []string
-	used := make(map[*Rule]bool)
+	used := make(map[*config.KeyRule]bool)
 	for _, t := range all {
 		n := c.plan.Rules.Index(t.name)
 		if n < 0 {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -25,7 +26,7 @@ type orders struct {
 	denied    []kmsg.ACLOperation
 }
 
-func (o orders) check(t *testing.T, rules ...Rule) *Report {
+func (o orders) check(t *testing.T, rules ...config.KeyRule) *Report {
 	t.Helper()
 	k, err := kfake.NewCluster(append(o.options, kfake.NumBrokers(1))...)
 	if err != nil {
@@ -63,15 +64,15 @@ func (o orders) check(t *testing.T, rules ...Rule) *Report {
 
 func TestReportNamesWhatIsNotProtected(t *testing.T) {
 	t.Parallel()
-	rule := func(topics, by string, enforce bool) []Rule {
-		return []Rule{{Topics: match.Topics(topics), By: by, Enforce: enforce}}
+	rule := func(topics, by string, enforce bool) []config.KeyRule {
+		return []config.KeyRule{{Topics: match.Topics(topics), By: by, Enforce: enforce}}
 	}
 	onCompacted := rule("orders", "key", true)
 	onCompacted[0].OnCompacted = true
 	old, untold := []kfake.Opt{kfake.MaxVersions(kversion.V2_7_0())}, []kmsg.ACLOperation{describeConfigs}
 	for name, c := range map[string]struct {
 		cluster orders
-		rules   []Rule
+		rules   []config.KeyRule
 		ready   bool
 		says    string // "" for no fault
 	}{
@@ -113,7 +114,7 @@ func TestReportNamesWhatIsNotProtected(t *testing.T) {
 func TestRuleThatWorksOnSomeTopics(t *testing.T) {
 	t.Parallel()
 	for topics, ready := range map[string]bool{"*": true, "orders": true, "orders,state": false, "sta*": false} {
-		c := checker{Report: New(), plan: Plan{Rules: []Rule{{Topics: match.Topics(topics), By: "content", Enforce: true}}}}
+		c := checker{Report: New(), plan: Plan{Rules: []config.KeyRule{{Topics: match.Topics(topics), By: "content", Enforce: true}}}}
 		c.checkEnforcement([]topic{{name: "orders", rights: -1}, {name: "state", rights: -1, settings: map[string]string{policy: "compact"}}})
 		if c.Ready != ready {
 			t.Errorf("%s:\n%s", topics, c.Report)
@@ -130,7 +131,7 @@ func TestRebuildNeedsALogin(t *testing.T) {
 	defer k.Close()
 	for _, rebuild := range []bool{false, true} {
 		r := New()
-		r.Kafka(t.Context(), upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: time.Minute}, Plan{Rules: []Rule{{Topics: "orders", By: "header", Enforce: true}}, Rebuild: rebuild})
+		r.Kafka(t.Context(), upstream.Config{Brokers: k.ListenAddrs(), DialTimeout: time.Minute}, Plan{Rules: []config.KeyRule{{Topics: "orders", By: "header", Enforce: true}}, Rebuild: rebuild})
 		if !r.Ready || strings.Contains(fmt.Sprint(r.Warnings), "IDEMPOTENCY_REBUILD has no effect") != rebuild {
 			t.Errorf("%s", r)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
@@ -16,7 +17,7 @@ import (
 const smallTopic = 100_000
 
 // hasLetters reports whether a rule's dead-letter topic exists.
-func (c *checker) hasLetters(rule *Rule) bool { return c.hasTopic(rule.DeadLetter) }
+func (c *checker) hasLetters(rule *config.KeyRule) bool { return c.hasTopic(rule.DeadLetter) }
 
 func (c *checker) hasTopic(name string) bool {
 	return slices.ContainsFunc(c.topics, func(t topic) bool { return t.name == name })
@@ -46,7 +47,7 @@ func eachLetter(ctx context.Context, letters *audit.Topic, f func(l *deadletter.
 
 // findRestored marks the sampled records that oncegate restore has put back. They have the id of another record, but they
 // are no sign of a wrong rule. Nothing in such a record tells where it came from, but it equals its dead letter.
-func (c *checker) findRestored(ctx context.Context, rule *Rule, t *tally) {
+func (c *checker) findRestored(ctx context.Context, rule *config.KeyRule, t *tally) {
 	earliest, hasShared := t.earliestShared()
 	if !hasShared || !c.hasLetters(rule) {
 		return

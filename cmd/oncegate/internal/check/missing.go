@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
@@ -26,7 +27,7 @@ const minRecent = 24 * time.Hour
 // skipped describes the recent dead letters of one topic.
 type skipped struct {
 	topic   string
-	rule    *Rule
+	rule    *config.KeyRule
 	letters *audit.Topic
 	since   time.Time
 	all     extent
@@ -74,7 +75,7 @@ func (c *checker) openExtent(ctx context.Context, name string, e extent, window 
 }
 
 // checkMissing takes the result of checkOpen.
-func (c *checker) checkMissing(ctx context.Context, isCounted map[*Rule]bool) {
+func (c *checker) checkMissing(ctx context.Context, isCounted map[*config.KeyRule]bool) {
 	histories := make(map[int]*history)
 	early, cancel := c.timeForLetters(ctx) // old letters must not use up the time of recent ones
 	defer cancel()
@@ -111,11 +112,11 @@ func (c *checker) timeForLetters(ctx context.Context) (context.Context, context.
 }
 
 // adviceOnUnread says what to do if a rule's dead letters could not be read.
-func adviceOnUnread(rule *Rule) string {
+func adviceOnUnread(rule *config.KeyRule) string {
 	return "run the check with --strict, which has no time limit; its user needs READ on " + rule.DeadLetter
 }
 
-func (c *checker) noteUnread(rule *Rule, err error) {
+func (c *checker) noteUnread(rule *config.KeyRule, err error) {
 	if slices.Contains(c.unread, rule.DeadLetter) {
 		return
 	}
@@ -157,7 +158,7 @@ func (c *checker) checkSkipped(ctx context.Context, s *skipped) {
 		warn = c.Note
 	}
 	since := s.since.UTC().Format("2006-01-02T15:04Z")
-	do := conflictsCommand(s.topic) + " shows them, and how to put each back or dismiss it"
+	do := c.conflictsCommand(s.rule, s.topic) + " shows them, and how to put each back or dismiss it"
 	if s.rule.Compare == "" {
 		do = "they may be repeats with a new time: name what must be equal with compare= in the rule. Then " + do
 	}
@@ -172,7 +173,7 @@ func (c *checker) checkSkipped(ctx context.Context, s *skipped) {
 		return
 	}
 	if err != nil {
-		c.Note(fmt.Sprintf("the recent dead letters were not compared with %s: %s", s.topic, whyUnread(err)), conflictsCommand(s.topic)+" compares all")
+		c.Note(fmt.Sprintf("the recent dead letters were not compared with %s: %s", s.topic, whyUnread(err)), c.conflictsCommand(s.rule, s.topic)+" compares all")
 	}
 	if len(missing) > 0 {
 		warn(fmt.Sprintf("conflicts since %s that are not in %s: %d, at %s in %s", since, s.topic, len(missing), fields.Some(missing), s.rule.DeadLetter), do)
@@ -191,8 +192,7 @@ func (c *checker) checkLost(s *skipped, err error) {
 		return
 	}
 	c.warnOfMissing(fmt.Sprintf("skipped messages that %s lacks, since its log has gone back or it was created again: %s", s.topic, count),
-		fmt.Sprintf("docs/skipped.md#a-log-that-went-back has the way back. It begins with 'oncegate restore --topic %s --by %s --since %s --dry-run'",
-			s.topic, printable.ShellWord(s.rule.Identity()), since.UTC().Format(time.RFC3339)))
+		"docs/skipped.md#a-log-that-went-back has the way back. It begins with "+c.plan.Commands.Missing(s.rule, s.topic, since.UTC().Format(time.RFC3339)).Quoted())
 }
 
 // compareSkipped returns the places of the conflicts that the topic lacks, with and without an original.
@@ -213,7 +213,7 @@ func (c *checker) compareSkipped(ctx context.Context, s *skipped) (missing, unco
 	job.OnlyMarked = !s.hasLost && max(job.Topic.Total(), s.letters.Total()) > smallTopic
 	if unmarked := s.all.count - s.marked.count; job.OnlyMarked && unmarked > 0 {
 		c.Note(fmt.Sprintf("recent dead letters that Oncegate took for true repeats, and that were not compared with %s, since that takes long: %d", s.topic, unmarked),
-			"if compare= has changed lately, a conflict may be among them: "+conflictsCommand(s.topic)+" compares all")
+			"if compare= has changed lately, a conflict may be among them: "+c.conflictsCommand(s.rule, s.topic)+" compares all")
 		if s.marked.count == 0 || s.isCounted {
 			return nil, nil, nil
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/skipped/inbox"
 	"github.com/oncegate/oncegate/upstream"
@@ -14,13 +15,13 @@ import (
 // This file counts the open conflicts, as a running Oncegate does.
 
 // checkOpen returns the rules whose open conflicts it has counted.
-func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visit) (isCounted map[*Rule]bool) {
+func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visit) (isCounted map[*config.KeyRule]bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	up.Brokers, up.Log = []string{first.addr}, nil
 	cluster := upstream.NewCluster(up, c.dialer)
 	context.AfterFunc(ctx, func() { cluster.Run(ctx) }) // by then, Run only closes the connections
-	isCounted = make(map[*Rule]bool)
+	isCounted = make(map[*config.KeyRule]bool)
 	sum := 0
 	c.OpenConflicts = &sum
 	for n := range c.plan.Rules {
@@ -39,7 +40,7 @@ func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visi
 		sum += count.Open
 		var commands []string
 		for _, topic := range count.Topics {
-			commands = append(commands, conflictsCommand(topic))
+			commands = append(commands, c.conflictsCommand(rule, topic))
 		}
 		if count.Open > 0 {
 			c.warnOfMissing(fmt.Sprintf("open conflicts of %s: %s", printable.Text(string(rule.Topics)), count.Number()),
@@ -65,6 +66,6 @@ func (c *checker) countOpen(ctx context.Context, cluster visitedCluster, n int) 
 }
 
 // conflictsCommand returns the dry run for a topic, in quotes.
-func conflictsCommand(topic string) string {
-	return "'oncegate restore --topic " + printable.ShellWord(printable.Text(topic)) + " --conflicts --dry-run'"
+func (c *checker) conflictsCommand(rule *config.KeyRule, topic string) string {
+	return c.plan.Commands.Conflicts(rule, topic).Quoted()
 }

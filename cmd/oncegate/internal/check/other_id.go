@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
@@ -61,7 +62,7 @@ func (c *checker) readHistory(ctx context.Context, n int) (h *history, err error
 var errTooMany = errors.New("they are too many")
 
 // newJob returns a job that writes nothing, without its topics.
-func (c *checker) newJob(rule *Rule, topic string) *restore.Job {
+func (c *checker) newJob(rule *config.KeyRule, topic string) *restore.Job {
 	job := &restore.Job{Send: func([]deadletter.Message) error { return nil }}
 	job.By = &records.Identity{By: records.ByParts, Parts: rule.Identity(), Topic: topic, Registry: c.plan.Registry, Deliveries: rule.Deliveries}
 	job.Follow(*rule)
@@ -92,7 +93,7 @@ func (c *checker) checkOtherIDs(ctx context.Context, n int) *history {
 		}
 		what := "messages of " + name + " that were skipped under another identity"
 		id := printable.Text(rule.Identity())
-		do := "if that was a wrong id, begin with 'oncegate restore --topic " + name + " --by " + printable.ShellWord(id) + " --dry-run'; docs/skipped.md#a-wrong-id has the steps"
+		do := "if that was a wrong id, begin with " + c.plan.Commands.Missing(rule, name, "").Quoted() + "; docs/skipped.md#a-wrong-id has the steps"
 		r, err := c.compareOtherIDs(ctx, rule, name, h)
 		missing := r.Restored - r.WithoutID
 		unknown := r.WithoutID + r.Outdated + r.TooOld + r.Untraceable + r.Misplaced + r.Lost
@@ -104,6 +105,9 @@ func (c *checker) checkOtherIDs(ctx context.Context, n int) *history {
 		case missing > 0:
 			c.warnOfMissing(fmt.Sprintf("%s, and whose %s it lacks: %d", what, id, missing), do)
 		}
+		if r.Outdated > 0 {
+			do = "restore leaves out the " + fmt.Sprint(r.Outdated) + " whose record key may have a later value; if consumers lack one, send it again. For the others: " + do
+		}
 		if unknown > 0 { // no alarm, since each true repeat outlives its original in the end
 			c.warnOfUnseen(fmt.Sprintf("%s, and that lack %s, are outdated, or are too old to compare: %d", what, id, unknown), do)
 		}
@@ -112,7 +116,7 @@ func (c *checker) checkOtherIDs(ctx context.Context, n int) *history {
 }
 
 // compareOtherIDs does a dry run of restore --by.
-func (c *checker) compareOtherIDs(ctx context.Context, rule *Rule, topic string, h *history) (none restore.Result, err error) {
+func (c *checker) compareOtherIDs(ctx context.Context, rule *config.KeyRule, topic string, h *history) (none restore.Result, err error) {
 	if h.byOtherID[topic].count > smallTopic {
 		return none, errTooMany
 	}

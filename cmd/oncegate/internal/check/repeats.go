@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/printable"
@@ -13,10 +14,10 @@ import (
 
 // checkRepeats reports what a rule would do to the sampled records that have the id of an earlier
 // record, but differ from it.
-func (c *checker) checkRepeats(rule *Rule, s *Sample) {
+func (c *checker) checkRepeats(rule *config.KeyRule, s *Sample) {
 	count := func(n int) string { return fmt.Sprintf("%d of the newest %d records of %s", n, s.Records, s.Topic) }
 	same := "have the " + printable.Text(rule.Identity()) + " of an earlier one, but differ in " + fields.Some(s.DifferIn)
-	findID := "'oncegate audit --topic " + s.Topic + " --suggest' looks for a better id"
+	findID := c.plan.Commands.Suggest(s.Topic).Quoted() + " looks for a better id"
 	addCompare := "add compare=" + cmp.Or(s.Compare, "PARTS") + " to the rule"
 
 	// conflict=reject refuses a conflict, but leaves out a record with other headers.
@@ -62,7 +63,7 @@ func (c *checker) checkRepeats(rule *Rule, s *Sample) {
 }
 
 // checkCompared reports what a rule's compare= does not see.
-func (c *checker) checkCompared(rule *Rule, s *Sample) {
+func (c *checker) checkCompared(rule *config.KeyRule, s *Sample) {
 	if len(s.unseenParts) > 0 {
 		c.Note(fmt.Sprintf("none of the newest records of %s has %s, so compare= finds no conflict there", s.Topic, printable.Text(strings.Join(s.unseenParts, " or "))),
 			"correct the name in compare=; if only a few messages have that part, all is well")

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/printable"
@@ -47,7 +48,7 @@ type row struct {
 	restored  bool // it was put back from the dead-letter topic
 }
 
-func newTally(rule *Rule, plan *Plan, topic string) *tally {
+func newTally(rule *config.KeyRule, plan *Plan, topic string) *tally {
 	return &tally{
 		Sample:   Sample{Topic: topic, Names: []string{}},
 		id:       rule.ID(),

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/tap"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -18,10 +19,10 @@ import (
 func TestReportNamesARequestWithoutACommonVersion(t *testing.T) {
 	t.Parallel()
 	brokers := fake.Start(t, kfake.SeedTopics(1, "orders", "letters")).ListenAddrs()
-	enforced := []Rule{{Topics: "orders", By: "header", Enforce: true, DeadLetter: "letters"}}
+	enforced := []config.KeyRule{{Topics: "orders", By: "header", Enforce: true, DeadLetter: "letters"}}
 	for _, c := range []struct {
 		offers        tap.Ranges
-		rules         []Rule
+		rules         []config.KeyRule
 		verdict, says string
 	}{
 		{tap.Ranges{kmsg.Metadata: {12, 12}, kmsg.InitProducerID: {1, 4}, kmsg.DescribeConfigs: {2, 4}}, nil, "Ready", ""},

@@ -3,11 +3,12 @@ package telemetry
 import (
 	"cmp"
 	"fmt"
-	"slices"
+	"strings"
 
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/skipped/conflicts"
+	"github.com/oncegate/oncegate/proxy"
 )
 
 // advise fits a sign about repeats to its rule's options, and to what is known of the rule's conflicts. The log
@@ -17,8 +18,11 @@ func (s *status) advise(one *sign) {
 	if r != nil && r.Rule.Observe && one.kind == notice.RuleNeedsRegistry { // its messages are stored
 		one.level = notice.NotProtected
 	}
-	if r != nil && one.kind == notice.RepeatUncompared && s.acceptsConflicts(r.Name) {
+	if r != nil && one.kind == notice.RepeatUncompared && s.acceptsConflicts(r) {
 		one.level = notice.Info
+	}
+	if r != nil && one.kind == notice.RepeatUncompared && r.Rule.DeadLetter != "" {
+		one.remedy = strings.Replace(one.remedy, notice.ConflictsCommand, s.commandForConflicts(r, one.Topic).Quoted(), 1)
 	}
 	if one.cause != notice.OfRepeats || one.level == notice.WritesFail {
 		return
@@ -56,7 +60,7 @@ func (s *status) advise(one *sign) {
 	}
 	if r.Rule.Observe {
 		one.what = "with enforce, the rule " + r.Name + " would have skipped " + share(r.Repeated)
-		one.remedy = "unless they are repeats, don't enforce this rule; " + findIDAdvice(one.Topic)
+		one.remedy = "unless they are repeats, don't enforce this rule; " + s.findIDAdvice(one.Topic)
 		if onlyRetimed {
 			one.remedy = "if they are repeats with a new time, " + compareAdvice(found) + ", and change observe to enforce; if each time is an event of its own, first add that field to the identity, " + notice.OnlyIfKept
 		}
@@ -67,9 +71,9 @@ func (s *status) advise(one *sign) {
 	case onlyRetimed:
 		one.level = notice.Info
 		one.remedy = "if they are repeats with a new time, " + compareAdvice(found) + ", so that only real conflicts count; if each time is an event of its own, add that field to the identity, " + notice.OnlyIfKept
-	case s.acceptsConflicts(r.Name):
+	case s.acceptsConflicts(r):
 		one.level = notice.Info
-		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + findIDAdvice(one.Topic)
+		one.remedy = "nothing, if they are repeats, as conflict=drop in the rule says; otherwise correct the rule, and " + s.findIDAdvice(one.Topic)
 	case r.Rule.DeadLetter != "" && r.Rule.Compare != "":
 		one.remedy = decideAdvice
 	case r.Rule.DeadLetter != "":
@@ -88,8 +92,8 @@ const (
 	wrongIDAdvice = "If the rule has the wrong id, more is missing: correct it, and restore with --by (" + notice.SkippedGuide + ")"
 )
 
-func findIDAdvice(topic string) string {
-	return "'oncegate audit --topic " + topic + " --suggest' looks for a better id"
+func (s *status) findIDAdvice(topic string) string {
+	return s.commands().Suggest(topic).Quoted() + " looks for a better id"
 }
 
 // compareAdvice says how a rule can stop counting repeats with a new time as conflicts.
@@ -109,7 +113,7 @@ func howTheyDiffer(found conflicts.Finding) string {
 }
 
 // acceptsConflicts reports whether a rule says conflict=drop.
-func (s *status) acceptsConflicts(rule string) bool {
-	accepting := s.acceptingRules.Load()
-	return accepting != nil && slices.Contains(*accepting, rule)
+func (s *status) acceptsConflicts(state *proxy.RuleState) bool {
+	rule := s.ruleFor(state.Rule.Topics)
+	return rule != nil && rule.DropConflicts
 }

@@ -2,14 +2,11 @@ package telemetry
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/ids/match"
-	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/command"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/sorting"
 	"github.com/oncegate/oncegate/proxy"
@@ -28,9 +25,8 @@ type DeadLetters struct {
 
 const maxRestoreCommands = 5
 
-// addDeadLetters sets the dead letters of each rule that has a topic for them. broker is the address of any broker, and
-// prefix has the settings to reach it.
-func addDeadLetters(list []Rule, v *scene, written map[counts.LetterSource]uint64, prefix, broker string) {
+// addDeadLetters sets the dead letters of each rule that has a topic for them.
+func (s *Server) addDeadLetters(list []Rule, v *scene, written map[counts.LetterSource]uint64) {
 	sources := sorting.Sorted(maps.Keys(written), func(a, b counts.LetterSource) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), strings.Compare(a.Rule, b.Rule))
 	})
@@ -43,7 +39,7 @@ func addDeadLetters(list []Rule, v *scene, written map[counts.LetterSource]uint6
 		if open := v.open[rule.Name]; open != nil {
 			letters.OpenConflicts = &open.Open
 			for _, topic := range open.Topics { // any Oncegate may have skipped them
-				letters.addCommand(commandForConflicts(rule, topic, prefix, broker))
+				letters.addCommand(s.commandForConflicts(rule, topic))
 			}
 		}
 		for _, from := range sources {
@@ -52,49 +48,37 @@ func addDeadLetters(list []Rule, v *scene, written map[counts.LetterSource]uint6
 			}
 			letters.Written += written[from]
 			if identityOf(from.Rule) != identityOf(rule.Name) {
-				letters.addCommand(commandAfterCorrection(rule, from.Topic, prefix, broker))
+				letters.addCommand(s.commandAfterCorrection(rule, from.Topic))
 			} else if rule.Conflicts > 0 && rule.Rule.Compare != "" {
-				letters.addCommand(commandForConflicts(rule, from.Topic, prefix, broker))
+				letters.addCommand(s.commandForConflicts(rule, from.Topic))
 			}
 		}
 		list[i].DeadLetters = letters
 	}
 }
 
-func (l *DeadLetters) addCommand(command string) {
-	if command != "" && !slices.Contains(l.Restore, command) && len(l.Restore) < maxRestoreCommands {
-		l.Restore = append(l.Restore, command)
+func (l *DeadLetters) addCommand(line command.Line) {
+	if line != "" && !slices.Contains(l.Restore, string(line)) && len(l.Restore) < maxRestoreCommands {
+		l.Restore = append(l.Restore, string(line))
 	}
 }
 
-func restoreCommand(rule *proxy.RuleState, topic, prefix, broker string) string {
-	return prefix + fmt.Sprintf("oncegate restore --brokers %s --dead-letter %s --topic %s", printable.ShellWord(broker), rule.Rule.DeadLetter, printable.ShellWord(topic))
-}
-
 // commandAfterCorrection returns the dry run for what an earlier identity has skipped, or "" if nothing tells that from true repeats.
-func commandAfterCorrection(rule *proxy.RuleState, topic, prefix, broker string) string {
+func (s *Server) commandAfterCorrection(rule *proxy.RuleState, topic string) command.Line {
 	identity := identityOf(rule.Name)
 	// By their content, true repeats with a new time would look missing, too.
 	if parts := strings.Split(identity, "+"); slices.Contains(parts, "content") || slices.Contains(parts, "key") {
 		return ""
 	}
-	return withRule(rule, topic, restoreCommand(rule, topic, prefix, broker)+" --by "+printable.ShellWord(identity)+" --dry-run")
+	return s.restoreCommand(rule, topic).With("by", identity).DryRun()
 }
 
-func commandForConflicts(rule *proxy.RuleState, topic, prefix, broker string) string {
-	return withRule(rule, topic, restoreCommand(rule, topic, prefix, broker)+" --conflicts --dry-run")
+func (s *Server) commandForConflicts(rule *proxy.RuleState, topic string) command.Line {
+	return s.restoreCommand(rule, topic).Conflicts().DryRun()
 }
 
-// withRule puts a rule with compare= in front of a command. Then that knows conflicts and decisions outside Oncegate's environment, too.
-func withRule(rule *proxy.RuleState, topic, command string) string {
-	if rule.Rule.Compare == "" {
-		return command
-	}
-	text := fmt.Sprintf("%s %s enforce compare=%s window=%s dead-letter=%s", topic, identityOf(rule.Name), rule.Rule.Compare, config.FormatDuration(rule.Window), rule.Rule.DeadLetter)
-	if rule.Rule.Precaution == "on" { // or a conflict could replace a newer value
-		text += " precaution=on"
-	}
-	return config.RulesForShell(text, match.Deliveries(rule.Rule.Deliveries)) + command
+func (s *Server) restoreCommand(rule *proxy.RuleState, topic string) command.Line {
+	return s.commands().Restore(s.ruleFor(rule.Rule.Topics), topic, rule.Rule.DeadLetter)
 }
 
 // identityOf returns the identity in a rule's name.

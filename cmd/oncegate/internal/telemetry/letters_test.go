@@ -3,7 +3,10 @@ package telemetry
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/command"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
@@ -13,6 +16,9 @@ func TestTheCommandForConflictsComesOnlyWithOne(t *testing.T) {
 	rule := byField("id")
 	rule.Compare, rule.DeadLetter = "json:order", "left-out"
 	r := newPageWith(t, rule)
+	r.server.Commands = command.ForPage(new(config.Config))
+	r.server.FollowRules(config.KeyRules{{Topics: topic, By: "parts", Parts: "json:id", Enforce: true, Compare: rule.Compare, DeadLetter: rule.DeadLetter,
+		DefaultWindow: time.Hour, Deliveries: "my-round"}})
 	if err := r.broker.CreateTopic("left-out", 1, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +28,7 @@ func TestTheCommandForConflictsComesOnlyWithOne(t *testing.T) {
 	}
 
 	r.produce(r.dial("shop"), batch(-1, 0, `{"id":"secret-7","order":99}`))
-	want := []string{"IDEMPOTENCY_KEYS='orders json:id enforce compare=json:order window=1h dead-letter=left-out' " +
+	want := []string{"IDEMPOTENCY_KEYS='orders json:id enforce window=1h compare=json:order dead-letter=left-out' IDEMPOTENCY_DELIVERY_HEADERS=my-round " +
 		"oncegate restore --brokers " + r.broker.ListenAddrs()[0] + " --dead-letter left-out --topic orders --conflicts --dry-run"}
 	if l := r.await(notice.MayBeLost, "the command under Rules", "--by").Rules[0].DeadLetters; !slices.Equal(l.Restore, want) {
 		t.Errorf("after a conflict, the page has %+v", l)

@@ -5,12 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
 // adviseOnLosses tells the signs about a log that went back when they end, and gives them a command that can be pasted.
-func adviseOnLosses(all []sign) {
+func (s *status) adviseOnLosses(all []sign) {
 	for i := range all {
 		one := &all[i]
 		if one.kind == notice.OpenConflicts && slices.ContainsFunc(all, isCurrentLoss) {
@@ -32,7 +31,7 @@ func adviseOnLosses(all []sign) {
 				last = other.last
 			}
 		}
-		one.remedy = remedyForLoss(one, first)
+		one.remedy = s.remedyForLoss(one, first)
 		if !one.isPast {
 			one.what += ". Oncegate can't see when they are back, so this alarm ends at " + inUTC(last.Add(lossShownFor))
 		}
@@ -41,14 +40,14 @@ func adviseOnLosses(all []sign) {
 
 func isCurrentLoss(s sign) bool { return s.cause == notice.OfLostRecords && !s.isPast }
 
-func remedyForLoss(one *sign, noticedAt time.Time) string {
+func (s *status) remedyForLoss(one *sign, noticedAt time.Time) string {
 	if one.rule == nil || one.rule.Rule.DeadLetter == "" {
 		return "a replay alone is not enough; follow " + notice.LossGuide
 	}
 	// A replay may have come before the loss was noticed. But a lost message whose id is known was stored within the window.
 	since := noticedAt.Add(-one.rule.Window)
-	return fmt.Sprintf("send them again, and then run 'oncegate restore --topic %s --by %s --since %s --dry-run' (%s)",
-		printable.ShellWord(one.Topic), printable.ShellWord(identityOf(one.rule.Name)), inUTC(since), notice.LossGuide)
+	line := s.restoreCommand(one.rule, one.Topic).With("by", identityOf(one.rule.Name)).With("since", inUTC(since)).DryRun()
+	return fmt.Sprintf("send them again, and then run %s (%s)", line.Quoted(), notice.LossGuide)
 }
 
 func inUTC(t time.Time) string { return t.UTC().Format(time.RFC3339) }

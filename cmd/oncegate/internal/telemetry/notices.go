@@ -83,7 +83,7 @@ func (s *status) signs(v *scene) []sign {
 		s.advise(one)
 	}
 	blameRaisedAcks(all)
-	adviseOnLosses(all)
+	s.adviseOnLosses(all)
 	return append(all, failingWrites(v, all)...)
 }
 

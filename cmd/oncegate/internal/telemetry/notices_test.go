@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
@@ -119,7 +120,7 @@ func TestAWrongRuleDiffersFromRepeatsWithANewTime(t *testing.T) {
 	if _, text := wrong.get("/api/state"); strings.Contains(text, "secret") || len(s.Notices[0].Also) != 2 {
 		t.Errorf("the page has %s", text)
 	}
-	wrong.server.AcceptConflicts([]string{"orders json:order"})
+	wrong.server.FollowRules(config.KeyRules{{Topics: topic, DropConflicts: true}})
 	wrong.await(notice.Protected, "as conflict=drop in the rule says")
 }
 

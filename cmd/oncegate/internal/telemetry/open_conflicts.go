@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/skipped/inbox"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
@@ -21,8 +20,8 @@ import (
 // OpenConflicts is the watch of one rule.
 type OpenConflicts struct {
 	*inbox.Watch
-	Rule, DeadLetter string
-	Has              func(topic string) bool // see inbox.Rule
+	Rule, Topics, DeadLetter string
+	Has                      func(topic string) bool // see inbox.Rule
 
 	shownSince atomic.Int64 // in milliseconds; 0 while there is nothing to say
 	// Only NoteCount uses these.
@@ -62,7 +61,8 @@ func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 	case status.Open == 0:
 		s.Log.Info("no conflict is open any more", about...)
 	default:
-		remedy := strings.Replace(notice.OpenConflicts.Remedy, "TOPIC", printable.ShellWord(status.Topics[0]), 1)
+		line := s.commands().Restore(s.ruleFor(w.Topics), status.Topics[0], w.DeadLetter).Conflicts().DryRun()
+		remedy := strings.Replace(notice.OpenConflicts.Remedy, notice.ConflictsCommand, line.Quoted(), 1)
 		notice.OpenConflicts.LogShown(s.Log.With(about...), "", zap.Int("open", status.Open), zap.Strings("topics", status.Topics), zap.String("remedy", remedy))
 	}
 	failure := failureToCount(status)

@@ -104,7 +104,7 @@ func TestALogThatWentBackNamesItsCommandAndItsEnd(t *testing.T) {
 	at := time.Now().Add(-5 * time.Hour)
 	notice.LogIsShorter.Log(r.server.Warnings.Read(zap.NewNop()), zap.String("topic", topic), zap.String("noticed_at", inUTC(at)))
 	r.await(notice.MayBeLost, "ends at "+inUTC(at.Add(24*time.Hour)),
-		"'oncegate restore --topic orders --by json:id --since "+inUTC(at.Add(-time.Hour))+" --dry-run'")
+		"'oncegate restore --brokers "+r.broker.ListenAddrs()[0]+" --dead-letter left-out --topic orders --by json:id --since "+inUTC(at.Add(-time.Hour))+" --dry-run'")
 	r.counted(1, 1)
 	if all := r.state("").Notices; !strings.Contains(fmt.Sprint(all), "first put back what Kafka has lost") {
 		t.Errorf("beside an open conflict, the page has %+v", all)

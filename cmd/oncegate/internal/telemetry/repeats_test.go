@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/keyed"
@@ -121,7 +122,7 @@ func TestARepeatThatCantBeComparedIsNoAllClear(t *testing.T) {
 		r.produce(r.dial("shop"), payments(0, 1))
 		r.await(notice.MayBeLost, "skipped uncompared")
 		if !rejects {
-			r.server.AcceptConflicts([]string{"orders json:id"})
+			r.server.FollowRules(config.KeyRules{{Topics: topic, DropConflicts: true}})
 			r.await(notice.Protected, "skipped uncompared")
 		}
 	}

@@ -4,6 +4,7 @@ package telemetry
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -12,7 +13,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/command"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/limit"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
@@ -30,10 +33,10 @@ type Server struct {
 	Log               *zap.Logger        // a result of Warnings.Read; may be nil
 	Registry          *identity.Registry // to compare Avro messages; may be nil
 	ForwardsUnchecked bool               // IDEMPOTENCY_STORE_DOWN=forward
-	CommandPrefix     string             // the settings that a command on the page needs to reach Kafka, for a shell
+	Commands          command.Builder    // without its brokers
 
-	acceptingRules atomic.Pointer[[]string] // see AcceptConflicts
-	openConflicts  atomic.Pointer[map[string]*OpenConflicts]
+	rules         atomic.Pointer[config.KeyRules] // see FollowRules
+	openConflicts atomic.Pointer[map[string]*OpenConflicts]
 
 	status     *status
 	mux        *http.ServeMux
@@ -60,8 +63,28 @@ func NewServer(p *proxy.Proxy, cluster *upstream.Cluster, version string) *Serve
 
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
 
-// AcceptConflicts names the rules that say conflict=drop. The page does not take their conflicts for losses.
-func (s *Server) AcceptConflicts(rules []string) { s.acceptingRules.Store(&rules) }
+// FollowRules sets the proxy's rules as the settings have them. The page's advice and its commands follow from these.
+func (s *Server) FollowRules(rules config.KeyRules) { s.rules.Store(&rules) }
+
+// ruleFor returns the settings' rule for these topics, or nil. A later rule with the same topics never applies.
+func (s *Server) ruleFor(topics string) *config.KeyRule {
+	if all := s.rules.Load(); all != nil {
+		if n := slices.IndexFunc(*all, func(r config.KeyRule) bool { return string(r.Topics) == topics }); n >= 0 {
+			return &(*all)[n]
+		}
+	}
+	return nil
+}
+
+// commands returns the builder for commands that reach Kafka.
+func (s *Server) commands() command.Builder {
+	b := s.Commands
+	b.Brokers = "KAFKA:9092"
+	if known := s.cluster.Brokers(); len(known) > 0 {
+		b.Brokers = known[0].Addr
+	}
+	return b
+}
 
 // Drain makes /readyz fail, because a shutdown has begun.
 func (s *Server) Drain() { s.draining.Store(true) }

@@ -168,11 +168,7 @@ func (s *status) state(q producerQuery) *State {
 	t.Producers, t.Matching = q.run(all, describe)
 	t.Writers = q.writers(v, all, describe)
 	t.Writers.Unanswered = s.proxy.InFlight()
-	broker := "KAFKA:9092"
-	if known := s.cluster.Brokers(); len(known) > 0 {
-		broker = known[0].Addr
-	}
-	addDeadLetters(t.Rules, v, counters.Messages.DeadLetters.BySource(), s.CommandPrefix, broker)
+	s.addDeadLetters(t.Rules, v, counters.Messages.DeadLetters.BySource())
 	for _, one := range s.proxy.Stats().Stopped.Last() {
 		t.Stopped = append(t.Stopped, Stopped{
 			At:        one.At,

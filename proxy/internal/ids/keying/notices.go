@@ -30,7 +30,7 @@ func conflictAdvice(rule *keyed.Rule) string {
 		observed      = "'oncegate check kafka' names the fields in which they differ: "
 		rejected      = ", or remove conflict=reject; otherwise give each its own id" + link
 		keepThem      = "; otherwise add conflict=reject or dead-letter= to the rule, so that none is lost" + link
-		restore       = "run 'oncegate restore --topic TOPIC --conflicts --dry-run', which says how to put each back or dismiss it" + link
+		restore       = "run " + notice.ConflictsCommand + ", which says how to put each back or dismiss it" + link
 	)
 	var without, with string // for a rule without compare=, and one with it
 	switch {
