@@ -36,7 +36,7 @@ var allowed = map[string]string{
 	"dedup/emulate":                       "",
 	"dedup/keys":                          "compared",
 	"dedup/stamp":                         "",
-	"internal/audit":                      "identity kafkalog",
+	"internal/audit":                      "identity kafkalog leaders",
 	"internal/audit/export":               "audit identity idtext scan",
 	"internal/audit/idtext":               "fields identity",
 	"internal/audit/referee":              "audit",

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -152,7 +151,7 @@ func nextOffset(p *kmsg.FetchResponseTopicPartition, at int64) int64 {
 
 // skipRemoved returns the offset to continue from, after retention has removed the offset at.
 func (t *Topic) skipRemoved(ctx context.Context, r Range, at int64) (int64, error) {
-	start, err := t.offsets(kadm.NewClient(t.client).ListStartOffsets(ctx, t.Name))
+	start, err := t.offsets(ctx, logStart)
 	if err != nil {
 		return at, err
 	}
@@ -168,6 +167,9 @@ func (t *Topic) skipRemoved(ctx context.Context, r Range, at int64) (int64, erro
 // move, and a new leader doesn't know the high watermark at first.
 func (t *Topic) fetch(ctx context.Context, r Range, at int64, committed bool) (*kmsg.FetchResponseTopicPartition, error) {
 	deadline := time.Now().Add(t.retryTimeout)
+	if r.awaitsReplicas { // Kafka drops a follower that hangs only after 30 to 45 seconds
+		deadline = deadline.Add(t.retryTimeout)
+	}
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
 		p, err := t.tryFetch(ctx, r, at, committed)
 		if err == nil || kafkaerr.Is(err, sarama.ErrOffsetOutOfRange) || !isRetriable(err) || time.Now().After(deadline) {
@@ -223,6 +225,8 @@ func (t *Topic) tryFetch(ctx context.Context, r Range, at int64, committed bool)
 	switch {
 	case nextOffset(got, at) > at:
 		return got, nil
+	case got.HighWatermark < r.End && r.awaitsReplicas:
+		return nil, fmt.Errorf("the replicas of broker %d still lack its newest messages; try again when all brokers work", leader)
 	case got.HighWatermark < r.End:
 		return nil, fmt.Errorf("the log was cut off: broker %d has a high watermark of %d, it was %d or more", leader, got.HighWatermark, r.End)
 	case len(got.RecordBatches) > 0:

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,6 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
 )
@@ -34,15 +34,19 @@ type Selection struct {
 
 	// ReadCommitted skips aborted records and stops at the last stable offset.
 	ReadCommitted bool
+	// ToLogEnd also selects what only a leader has so far, such as the last write of a run that was killed. Reading then
+	// waits for the replicas.
+	ToLogEnd bool
 }
 
 // Range is the part of a partition that is read.
 type Range struct {
-	Partition int32 `json:"partition"`
-	Start     int64 `json:"start"`     // the first offset
-	End       int64 `json:"end"`       // the offset after the last one
-	LogStart  int64 `json:"log_start"` // where the partition's log starts
-	stable    int64 // from here on, transactions may still be open
+	Partition      int32 `json:"partition"`
+	Start          int64 `json:"start"`     // the first offset
+	End            int64 `json:"end"`       // the offset after the last one
+	LogStart       int64 `json:"log_start"` // where the partition's log starts
+	stable         int64 // from here on, transactions may still be open
+	awaitsReplicas bool  // End was above the high watermark
 }
 
 // Topic is a topic that is open for reading, up to the high watermarks at the time
@@ -50,8 +54,8 @@ type Range struct {
 type Topic struct {
 	Name   string
 	Ranges []Range
-	// Cleanup is the topic's cleanup.policy: "delete", "compact" or both separated
-	// by a comma. It is empty if the broker does not say.
+	// Cleanup is the topic's cleanup.policy: "delete", "compact", both separated by a comma, or "none" for an empty
+	// one (KIP-1161). It is empty if the broker does not say.
 	Cleanup string
 
 	client   *kgo.Client
@@ -74,6 +78,11 @@ func (t *Topic) Total() int64 {
 		n += r.End - r.Start
 	}
 	return n
+}
+
+// AwaitsReplicas reports whether the topic was opened with records that can't be read yet; see Selection.ToLogEnd.
+func (t *Topic) AwaitsReplicas() bool {
+	return slices.ContainsFunc(t.Ranges, func(r Range) bool { return r.awaitsReplicas })
 }
 
 // Moved returns the number of offsets that retention removed before they were
@@ -105,42 +114,11 @@ func OpenTopic(ctx context.Context, client *kgo.Client, name string, s Selection
 
 // Reopen opens the whole topic, as it is now.
 func (t *Topic) Reopen(ctx context.Context) (*Topic, error) {
-	return OpenTopic(ctx, t.client, t.Name, Selection{})
+	return OpenTopic(ctx, t.client, t.Name, Selection{ToLogEnd: t.selected.ToLogEnd})
 }
 
 // errPermanent marks errors that a retry can't solve.
 var errPermanent = errors.New("")
-
-// fetchMetadata requests the topic's id, its partitions and their leaders. It does not use kadm,
-// which might return an old response from its cache.
-func (t *Topic) fetchMetadata(ctx context.Context) error {
-	req := kmsg.NewPtrMetadataRequest()
-	topic := kmsg.NewMetadataRequestTopic()
-	topic.Topic = &t.Name
-	req.Topics = append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, t.client)
-	if err != nil {
-		return fmt.Errorf("metadata of topic %q: %w", t.Name, err)
-	}
-	if len(resp.Topics) != 1 {
-		return fmt.Errorf("metadata of topic %q: the broker returned %d topics", t.Name, len(resp.Topics))
-	}
-	got := resp.Topics[0]
-	switch err := kafkaerr.FromCode(got.ErrorCode); {
-	case kafkaerr.Is(err, sarama.ErrUnknownTopicOrPartition):
-		return fmt.Errorf("topic %q %w", t.Name, ErrNoTopic)
-	case err != nil:
-		return fmt.Errorf("topic %q: %w", t.Name, explain(err))
-	case t.leaders != nil && t.id != got.TopicID:
-		return fmt.Errorf("topic %q was deleted and created again while it was read%w", t.Name, errPermanent)
-	}
-	t.id = got.TopicID
-	t.leaders = make(map[int32]int32)
-	for _, p := range got.Partitions {
-		t.leaders[p.Partition] = p.Leader
-	}
-	return nil
-}
 
 func (t *Topic) choose(partitions []int32) error {
 	all := make([]int32, 0, len(t.leaders))
@@ -165,12 +143,19 @@ func (t *Topic) choose(partitions []int32) error {
 // the offsets.
 const electionTimeout = 15 * time.Second
 
+// maxUnreached is how often a leader may be out of reach before setBounds gives up. Another may have taken over by then.
+const maxUnreached = 2
+
 // setBounds sets the first and last offsets of the ranges.
 func (t *Topic) setBounds(ctx context.Context, s Selection) error {
+	unreached := 0
 	for until := time.Now().Add(electionTimeout); ; {
 		err := t.trySetBounds(ctx, s)
 		code, hasCode := kafkaerr.Code(err)
-		if err == nil || !hasCode || !kafkaerr.IsRetriable(code) || time.Now().After(until) {
+		if !hasCode {
+			unreached++
+		}
+		if err == nil || hasCode && !kafkaerr.IsRetriable(code) || unreached == maxUnreached || time.Now().After(until) {
 			return err
 		}
 		select {
@@ -178,32 +163,43 @@ func (t *Topic) setBounds(ctx context.Context, s Selection) error {
 		case <-ctx.Done():
 			return err
 		}
+		if err := t.fetchMetadata(ctx); err != nil && !isRetriable(err) {
+			return err
+		}
 	}
 }
 
 func (t *Topic) trySetBounds(ctx context.Context, s Selection) error {
-	admin := kadm.NewClient(t.client)
-	start, err := t.offsets(admin.ListStartOffsets(ctx, t.Name))
+	start, err := t.offsets(ctx, logStart)
 	if err != nil {
 		return err
 	}
-	end, err := t.offsets(admin.ListEndOffsets(ctx, t.Name))
+	var written map[int32]int64
+	if s.ToLogEnd {
+		written, err = t.offsets(ctx, logEnd)
+		code, hasCode := kafkaerr.Code(err)
+		isRefused := hasCode && !kafkaerr.IsRetriable(code) // some services tell only the high watermark
+		if err != nil && !isRefused {
+			return err
+		}
+	}
+	end, err := t.highWatermarks(ctx, written)
 	if err != nil {
 		return err
 	}
-	stable, err := t.offsets(admin.ListCommittedOffsets(ctx, t.Name))
+	stable, err := t.offsets(ctx, lastStable)
 	if err != nil {
 		return err
 	}
 	var since, until map[int32]int64
 	if !s.Since.IsZero() {
-		since, err = t.offsets(admin.ListOffsetsAfterMilli(ctx, s.Since.UnixMilli(), t.Name))
+		since, err = t.offsetsAt(ctx, s.Since.UnixMilli(), end)
 		if err != nil {
 			return err
 		}
 	}
 	if !s.Until.IsZero() {
-		until, err = t.offsets(admin.ListOffsetsAfterMilli(ctx, s.Until.UnixMilli(), t.Name))
+		until, err = t.offsetsAt(ctx, s.Until.UnixMilli(), end)
 		if err != nil {
 			return err
 		}
@@ -213,7 +209,7 @@ func (t *Topic) trySetBounds(ctx context.Context, s Selection) error {
 		p := r.Partition
 		r.LogStart = start[p]
 		r.Start = max(r.LogStart, s.From, since[p])
-		r.End = end[p]
+		r.End = max(end[p], written[p])
 		if s.To > 0 {
 			r.End = min(r.End, s.To)
 		}
@@ -225,26 +221,9 @@ func (t *Topic) trySetBounds(ctx context.Context, s Selection) error {
 		}
 		r.Start = min(r.Start, r.End)
 		r.stable = min(stable[p], r.End)
+		r.awaitsReplicas = r.End > end[p]
 	}
 	return nil
-}
-
-func (t *Topic) offsets(listed kadm.ListedOffsets, err error) (map[int32]int64, error) {
-	if err != nil {
-		return nil, fmt.Errorf("offsets of topic %q: %w", t.Name, explain(err))
-	}
-	m := make(map[int32]int64)
-	for _, r := range t.Ranges {
-		o, ok := listed.Lookup(t.Name, r.Partition)
-		if !ok {
-			return nil, fmt.Errorf("offsets of topic %q: the broker left out partition %d", t.Name, r.Partition)
-		}
-		if o.Err != nil {
-			return nil, fmt.Errorf("offsets of topic %q partition %d: %w", t.Name, r.Partition, explain(o.Err))
-		}
-		m[r.Partition] = o.Offset
-	}
-	return m, nil
 }
 
 // cleanupPolicy returns "" if the permission DescribeConfigs is missing. Nothing
@@ -259,8 +238,8 @@ func cleanupPolicy(ctx context.Context, client *kgo.Client, topic string) string
 		return ""
 	}
 	for _, kv := range c.Configs {
-		if kv.Key == "cleanup.policy" {
-			return kv.MaybeValue()
+		if kv.Key == "cleanup.policy" && kv.Value != nil {
+			return cmp.Or(*kv.Value, "none")
 		}
 	}
 	return ""

@@ -14,15 +14,16 @@ type Answer struct {
 }
 
 // Produce writes batches to partitions of the reader's topic, with acks=all. It returns the answer for each partition that
-// the response has. It is for dead letters; the batches of clients go through proxy/internal/writer.
-func (r *Reader) Produce(ctx context.Context, batches []kmsg.ProduceRequestTopicPartition) (answers map[int32]Answer, _ error) {
+// the response has, and for how long a quota keeps the broker from reading the connection (KIP-219). It is for dead letters;
+// the batches of clients go through proxy/internal/writer.
+func (r *Reader) Produce(ctx context.Context, batches []kmsg.ProduceRequestTopicPartition) (answers map[int32]Answer, throttle time.Duration, _ error) {
 	version, err := r.produceVersion(ctx)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	resp, err := r.Ask(ctx, r.produceRequest(version, batches...))
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	answers = make(map[int32]Answer)
 	for _, t := range resp.(*kmsg.ProduceResponse).Topics {
@@ -30,7 +31,7 @@ func (r *Reader) Produce(ctx context.Context, batches []kmsg.ProduceRequestTopic
 			answers[p.Partition] = Answer{p.ErrorCode, p.BaseOffset}
 		}
 	}
-	return answers, nil
+	return answers, time.Duration(resp.(*kmsg.ProduceResponse).ThrottleMillis) * time.Millisecond, nil
 }
 
 // produceVersion returns the version of Produce for the connection.

@@ -18,8 +18,9 @@ import (
 // flight is a request that waits for its response.
 type flight struct {
 	*outbox.Request[*identity.Record]
-	sentAt time.Time
-	cancel context.CancelFunc
+	sentAt   time.Time
+	cancel   context.CancelFunc
+	throttle time.Duration // of its response
 }
 
 func (f *flight) isSilent() bool { return time.Since(f.sentAt) >= silentAfter }
@@ -55,7 +56,7 @@ func (p *Producer) produce(ctx context.Context, f *flight) (answers map[int32]ka
 			}
 			all = append(all, kmsg.ProduceRequestTopicPartition{Partition: b.Partition, Records: batch})
 		}
-		answers, err = leader.Produce(ctx, all)
+		answers, f.throttle, err = leader.Produce(ctx, all)
 		return err
 	})
 	return answers, err
@@ -65,15 +66,17 @@ func (p *Producer) produce(ctx context.Context, f *flight) (answers map[int32]ka
 func (p *Producer) land(f *flight, answers map[int32]kafkalog.Answer, err error) {
 	delete(p.flights, f.Leader)
 	p.lastTook[f.Leader] = time.Since(f.sentAt)
+	progressAt := p.now() + int64(p.obeyQuota(f)) // that wait uses up no patience
 	for _, b := range f.Batches {
 		answer, isAnswered := answers[b.Partition]
+		p.count(b.Partition, len(b.Messages), answer, isAnswered)
 		switch {
 		case err != nil:
 			p.outbox.Lost(&b, err)
 		case !isAnswered:
 			p.outbox.Lost(&b, sarama.ErrIncompleteResponse)
 		default:
-			p.outbox.Answered(&b, answer.Code, kafkaerr.FromCode(answer.Code), p.now())
+			p.outbox.Answered(&b, answer.Code, kafkaerr.FromCode(answer.Code), progressAt)
 		}
 		if isAnswered && answer.Code == wire.None {
 			p.stored.Note()
@@ -83,4 +86,22 @@ func (p *Producer) land(f *flight, answers map[int32]kafkalog.Answer, err error)
 	if isLacking(err) { // no retry helps
 		p.outbox.FailAll(err)
 	}
+}
+
+// obeyQuota holds back a command's next request for a response's throttle time, and returns that time. The request would wait
+// in the broker's socket, where the command's next run can't see it, and be stored even after a kill. A dead letter does no harm
+// if it comes late, and its client waits for it. The caller holds p.mu.
+func (p *Producer) obeyQuota(f *flight) time.Duration {
+	if p.id < 0 || f.throttle <= 0 {
+		return 0
+	}
+	if p.OnThrottle != nil {
+		p.OnThrottle(f.throttle)
+	}
+	p.isThrottled[f.Leader] = true
+	p.running.Go(func() {
+		sleep(p.life, f.throttle)
+		p.change(func() { delete(p.isThrottled, f.Leader) })
+	})
+	return f.throttle
 }

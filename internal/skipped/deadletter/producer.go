@@ -52,6 +52,9 @@ var errSilent = errors.New("the topic's leader does not answer")
 // Producer writes to one topic with acks=all. It carries out what its outbox decides, with one request in flight for each leader.
 // It is safe for concurrent use.
 type Producer struct {
+	// OnThrottle may be set before the first Send. It is told for how long a quota holds back the next request.
+	OnThrottle func(time.Duration)
+
 	topic      string
 	partitions int
 	id         int64 // −1 unless it is idempotent
@@ -71,6 +74,9 @@ type Producer struct {
 	flights     map[string]*flight       // by the leader's address
 	lastTook    map[string]time.Duration // the same for the time of the last request
 	ends        map[int32]int64          // by partition: the offset after its last stored batch
+	isThrottled map[string]bool          // by the leader's address
+	storedCount int
+	inDoubt     map[int32]int // by partition; see Written
 	isLingering bool
 	isFollowing bool // followLeaders runs
 }
@@ -98,17 +104,19 @@ func (k Kafka) producer(ctx context.Context, t topicInfo, cfg outbox.Config, sto
 	cfg.BatchBytes = min(cmp.Or(t.maxBytes, maxBatchBytes), maxBatchBytes)
 	cfg.RequestBytes = maxRequestBytes
 	p := &Producer{
-		topic:      t.name,
-		partitions: len(found.Leaders),
-		id:         -1,
-		brokers:    brokers,
-		stored:     stored,
-		began:      time.Now(),
-		trouble:    make(chan struct{}, 1),
-		outbox:     outbox.New[*identity.Record](cfg, len(found.Leaders)),
-		flights:    make(map[string]*flight),
-		ends:       make(map[int32]int64),
-		lastTook:   make(map[string]time.Duration),
+		topic:       t.name,
+		partitions:  len(found.Leaders),
+		id:          -1,
+		brokers:     brokers,
+		stored:      stored,
+		began:       time.Now(),
+		trouble:     make(chan struct{}, 1),
+		outbox:      outbox.New[*identity.Record](cfg, len(found.Leaders)),
+		flights:     make(map[string]*flight),
+		ends:        make(map[int32]int64),
+		isThrottled: make(map[string]bool),
+		inDoubt:     make(map[int32]int),
+		lastTook:    make(map[string]time.Duration),
 	}
 	if cfg.IsIdempotent {
 		p.id, p.epoch, err = k.Cluster.LeaseProducerID("")
@@ -189,7 +197,7 @@ func (p *Producer) change(f func()) {
 			inFlight.cancel()
 		}
 	}
-	isBusy := func(leader string) bool { return p.flights[leader] != nil }
+	isBusy := func(leader string) bool { return p.flights[leader] != nil || p.isThrottled[leader] }
 	for p.life.Err() == nil {
 		req := p.outbox.Next(isBusy)
 		if req == nil {

@@ -93,7 +93,10 @@ func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 func (f *restoreFlags) run(ctx context.Context, stdout, stderr io.Writer) (isUnsure bool, err error) {
 	s := new(restoreSession)
-	defer s.close()
+	defer func() {
+		s.close()
+		err = f.explainEarlyEnd(ctx, s.messages, err)
+	}()
 	if err := s.open(ctx, f, stdout, stderr); err != nil {
 		return false, err
 	}
@@ -105,7 +108,7 @@ func (f *restoreFlags) run(ctx context.Context, stdout, stderr io.Writer) (isUns
 	switch {
 	case hasNone && !none.Mistake:
 		fmt.Fprintf(stdout, "Nothing to put back: %v.\n", none)
-	case err != nil && result.Restored > 0 && !f.dryRun:
+	case err != nil && result.Restored > 0 && !f.dryRun && s.messages == nil:
 		return false, fmt.Errorf("%w\nat least %d messages were put back before that", err, result.Restored)
 	case err != nil:
 		return false, err
@@ -202,6 +205,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *restoreSession, stdout, s
 	if err != nil || f.dryRun || result.Restored == 0 || !leadsToOncegate(ctx, s.up) {
 		return result, err
 	}
+	s.messages = nil // an Oncegate also acknowledges what it skips
 	return verifyRestored(ctx, *job, result)
 }
 

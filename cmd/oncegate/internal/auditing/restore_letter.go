@@ -82,9 +82,6 @@ func (f *restoreFlags) decide(ctx context.Context, s *restoreSession, stdout io.
 		}
 	}
 	done, err := s.job.Decide(ctx, f.letters, outcome)
-	if err != nil && done.Restored > 0 {
-		err = fmt.Errorf("%w\n%d messages were put back before that; the same command records them, and does not store them again", err, done.Restored)
-	}
 	if err != nil {
 		return false, err
 	}

@@ -18,15 +18,18 @@ import (
 // restoreSession has what one run of oncegate restore has opened.
 type restoreSession struct {
 	up       upstream.Config
-	registry *identity.Registry // may be nil
-	job      *restore.Job       // it writes nothing until it gets a sender
-	printer  export.Conflicts   // if the rule has compare=
-	cluster  *upstream.Cluster  // nil until the first sender
+	registry *identity.Registry   // may be nil
+	job      *restore.Job         // it writes nothing until it gets a sender
+	printer  export.Conflicts     // if the rule has compare=
+	cluster  *upstream.Cluster    // nil until the first sender
+	messages *deadletter.Producer // that of job.Send; nil in a run that only reads or decides
+	stderr   io.Writer
 	closers  []func()
 }
 
 // open opens both topics. The caller must close the session, also after an error.
 func (s *restoreSession) open(ctx context.Context, f *restoreFlags, stdout, stderr io.Writer) (err error) {
+	s.stderr = stderr
 	s.up, err = f.connection("restore", stderr)
 	if err != nil {
 		return err
@@ -52,15 +55,17 @@ func (s *restoreSession) open(ctx context.Context, f *restoreFlags, stdout, stde
 	if err != nil {
 		return err
 	}
-	s.job.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{})
+	s.job.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{ToLogEnd: true}) // a killed run may have written there
 	var errGone error
 	if errors.Is(err, audit.ErrNoTopic) && (f.dismiss || f.conflicts && f.dryRun) { // its conflicts stay open until they are dismissed
 		s.job.Topic = &audit.Topic{Name: f.topic, Cleanup: "delete"}
 		errGone, err = err, nil
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
+	}
+	noteReplicas(stderr, s.job.Topic)
+	switch {
 	case f.all:
 		s.job.By, s.job.Rule, s.job.LastValueCounts = nil, nil, false
 		return nil
@@ -95,6 +100,10 @@ func (s *restoreSession) sender(ctx context.Context, topic string) (func([]deadl
 		return nil, err
 	}
 	s.closers = append(s.closers, producer.Close)
+	producer.OnThrottle = noteQuota(s.stderr)
+	if topic == s.job.Topic.Name {
+		s.messages = producer
+	}
 	return producer.Send, nil
 }
 
