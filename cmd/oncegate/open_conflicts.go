@@ -21,10 +21,11 @@ import (
 
 // conflictWatches has a watch for each rule whose conflicts stay open until somebody decides.
 type conflictWatches struct {
-	cluster *upstream.Cluster
-	keys    keyed.Config
-	page    *telemetry.Server
-	running []conflictWatch
+	cluster  *upstream.Cluster
+	counters *inbox.Counters
+	keys     keyed.Config
+	page     *telemetry.Server
+	running  []conflictWatch
 }
 
 type conflictWatch struct {
@@ -67,7 +68,7 @@ func (all *conflictWatches) watchFor(ctx context.Context, rules config.KeyRules,
 			earlier = old.Status().Count
 		}
 	}
-	counter := inbox.NewCounter(all.cluster, r.DeadLetter, rule)
+	counter := all.counters.New(rule)
 	w.OpenConflicts = &telemetry.OpenConflicts{
 		Watch:      inbox.NewWatch(counter, earlier),
 		Rule:       keyRules(rules)[n].Name().String(),

@@ -22,6 +22,7 @@ import (
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
+	"github.com/oncegate/oncegate/internal/skipped/inbox"
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
@@ -153,7 +154,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 	warnOfPod(page, log)
 	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, page, log)
 	letters.follow(cfg.IdempotencyKeys)
-	conflicts := &conflictWatches{cluster: cluster, keys: settings.Keys, page: health}
+	conflicts := &conflictWatches{cluster: cluster, counters: inbox.NewCounters(cluster), keys: settings.Keys, page: health}
 	conflicts.follow(quit, cfg.IdempotencyKeys)
 	useRules := func(rules config.KeyRules) {
 		p.SetKeyRules(keyRules(rules))

@@ -20,6 +20,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/internal/skipped/inbox"
@@ -53,8 +54,8 @@ func newShop(t *testing.T, partitions int32) *shop {
 
 // use sets the rule, and begins a new counter.
 func (s *shop) use(id, compare string) {
-	s.rule = inbox.RuleOf(config.KeyRules{{Topics: "payments", By: "parts", Parts: id, Compare: compare, Window: time.Hour}}, 0, nil)
-	s.counter = inbox.NewCounter(s.cluster, skipped, s.rule)
+	s.rule = inbox.RuleOf(config.KeyRules{{Topics: "payments", By: "parts", Parts: id, Compare: compare, Window: time.Hour, DeadLetter: skipped}}, 0, nil)
+	s.counter = inbox.NewCounters(s.cluster).New(s.rule)
 	s.Cleanup(s.counter.Close)
 }
 
@@ -211,10 +212,12 @@ func TestTheCountFollowsItsTopic(t *testing.T) {
 	s.count("no topic", 0)
 	audited.CreateTopic(t, s.client, skipped, 1, nil)
 	s.skip(conflictOf(`{"id":3}`), conflictOf(`{"id":4}`))
+	s.use("json:id", "json:amount")
 	s.counter.Resume(before)
 	before.TopicID = s.count("a new topic of the same length", 2).TopicID
 
 	s.skip(conflictOf(`{"id":5}`))
+	s.use("json:id", "json:amount")
 	s.counter.Resume(before)
 	s.count("a log that has gone back, and has grown again", 3)
 
@@ -233,4 +236,84 @@ func TestAMissingRightShowsBeforeTheFirstLetter(t *testing.T) {
 		t.Errorf("without READ: %v", err)
 	}
 	s.count("with it", 0)
+}
+
+func TestRulesShareTheReadingOfTheirLetters(t *testing.T) {
+	s := newShop(t, 2)
+	var fetches atomic.Int64
+	s.broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		fetches.Add(1)
+		return nil, nil, false
+	})
+	var rules config.KeyRules
+	for n := range 6 {
+		rules = append(rules, config.KeyRule{Topics: match.Topics(fmt.Sprint("pay-", n)), By: "parts", Parts: "json:id", Compare: "json:amount", DeadLetter: skipped})
+	}
+	skipForEach := func(round int) { // rule n gets n conflicts
+		for n := range rules {
+			for id := range n {
+				l := conflictOf(fmt.Sprintf(`{"id":%d,"amount":%d}`, id, round))
+				l.Topic, l.Partition = string(rules[n].Topics), int32(id%2)
+				s.skip(l)
+			}
+		}
+	}
+	all := inbox.NewCounters(s.cluster)
+	var counters []*inbox.Counter
+	for n := range rules[:5] {
+		counters = append(counters, all.New(inbox.RuleOf(rules, n, nil)))
+		t.Cleanup(counters[n].Close)
+	}
+	for round := 1; round <= 2; round++ {
+		skipForEach(round)
+		for n, counter := range counters {
+			s.counter = counter
+			counter.Resume(inbox.Count{}) // as a new watch does
+			s.count(fmt.Sprint("rule ", n), n*round)
+			if got := fetches.Swap(0); n > 0 && got > 0 {
+				t.Errorf("in round %d, rule %d has sent %d Fetches of its own", round, n, got)
+			}
+		}
+	}
+
+	// A rule that comes later lacks the earlier letters, so it must not take the new ones first.
+	late := all.New(inbox.RuleOf(rules, 5, nil))
+	t.Cleanup(late.Close)
+	counters[0].Close()
+	skipForEach(3)
+	s.count("rule 4", 12)
+	s.counter = late
+	s.count("a rule that comes later", 15)
+}
+
+// Somebody has made the topic compacted, and has taken that back.
+func TestLettersThatWereCompactedAreCounted(t *testing.T) {
+	s := newShop(t, 1)
+	policy := []kadm.AlterConfig{{Name: "cleanup.policy", Value: kmsg.StringPtr("compact")}}
+	if _, err := kadm.NewClient(s.client).AlterTopicConfigs(t.Context(), policy, skipped); err != nil {
+		t.Fatal(err)
+	}
+	var batch []*kgo.Record
+	for id, key := range []string{"a", "b", "a"} {
+		l := conflictOf(fmt.Sprintf(`{"id":%d}`, id))
+		batch = append(batch, &kgo.Record{Topic: skipped, Key: []byte(key), Value: l.Value, Headers: s.headersOf(l)})
+	}
+	together := audited.Client(t, s.broker, kgo.ProducerLinger(time.Second))
+	if err := together.ProduceSync(t.Context(), batch...).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	audited.Produce(t, s.client, &kgo.Record{Topic: skipped, Key: []byte("last")})
+	s.broker.Compact()
+	if c := s.count("after the compaction", 2); c.Newest.Offset != 2 {
+		t.Errorf("the newest letter is at %v", c.Newest)
+	}
+}
+
+// headersOf returns the headers of a conflict's letter.
+func (s *shop) headersOf(l deadletter.Letter) (all []kgo.RecordHeader) {
+	for field := range strings.SplitSeq("topic="+l.Topic+",partition=0,timestamp=1,rule=payments json:id,first-partition=0,first-offset=0,differs=true", ",") {
+		name, text, _ := strings.Cut(field, "=")
+		all = append(all, kgo.RecordHeader{Key: "oncegate-left-out-" + name, Value: []byte(text)})
+	}
+	return all
 }

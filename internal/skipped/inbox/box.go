@@ -19,7 +19,7 @@ func Read(ctx context.Context, r *Rule, letters *audit.Topic) (*Box, error) {
 			if err == nil && !e.Aborted && !e.Open {
 				record := e.Record()
 				record.Timestamp = e.Timestamp // also if the log has set it
-				_, err = b.add(ctx, ledger.Place(e.Place()), record)
+				err = b.add(ctx, ledger.Place(e.Place()), record)
 			}
 			if err != nil {
 				return nil, err

@@ -3,14 +3,10 @@ package inbox
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
-	"github.com/oncegate/oncegate/internal/ids/identity"
-	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
-	"github.com/oncegate/oncegate/internal/kafka/records"
-	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
 
@@ -40,28 +36,50 @@ func (c *Count) HasRead(partition int32, end int64) bool {
 
 // Counter counts the open conflicts of a rule. It is for one goroutine.
 type Counter struct {
+	all      *Counters
+	group    *group
+	resumeAt atomic.Pointer[Count] // see Resume
+
+	// These belong to whichever counter has the group's turn.
 	book
-	letters *letterTopic
 	topicID [16]byte
 	trails  []ledger.Trail
 	next    map[int32]int64 // by partition: the ledger has got all before this offset in its current pass
 }
 
-// NewCounter returns a counter for a dead-letter topic. The caller must close it.
-func NewCounter(cluster kafkalog.Cluster, topic string, r *Rule) *Counter {
-	c := &Counter{book: book{rule: r}, letters: &letterTopic{name: topic, brokers: cluster.Leaders().As(clientID)}}
-	c.Resume(Count{})
-	return c
-}
+// Resume offers an earlier count. If that has read further, the counter begins anew, and leaves out the true repeats that it has read.
+func (c *Counter) Resume(earlier Count) { c.resumeAt.Store(&earlier) }
 
-// Close closes the connections.
-func (c *Counter) Close() { c.letters.client.Close() }
-
-// Resume begins anew, but leaves out the true repeats that an earlier count has read.
-func (c *Counter) Resume(earlier Count) {
+func (c *Counter) begin(earlier Count) {
 	c.book = newBook(c.rule, maxRecords)
 	c.topicID, c.trails = earlier.TopicID, cloneTrails(earlier.Trails)
 	c.next = make(map[int32]int64)
+}
+
+// catchUp takes the trails that save a reading: those from Resume, and for a new counter those of any other.
+func catchUp(all []*Counter) {
+	for _, c := range all {
+		if earlier := c.resumeAt.Swap(nil); earlier != nil && c.isBehind(earlier) {
+			c.begin(*earlier)
+		}
+	}
+	hasRead := func(c *Counter) bool { return len(c.trails) > 0 }
+	if first := slices.IndexFunc(all, hasRead); first >= 0 {
+		for _, c := range all {
+			if !hasRead(c) {
+				c.begin(Count{TopicID: all[first].topicID, Trails: all[first].trails})
+			}
+		}
+	}
+}
+
+func (c *Counter) isBehind(other *Count) bool {
+	for i, trail := range other.Trails {
+		if other.TopicID != c.topicID || i >= len(c.trails) || c.trails[i].End < trail.End {
+			return true
+		}
+	}
+	return false
 }
 
 func cloneTrails(all []ledger.Trail) []ledger.Trail {
@@ -76,39 +94,58 @@ var errOtherLog = errors.New("the dead-letter topic was created again, or has go
 
 // Count reads what is new, and counts. After an error, the next call goes on from there. A topic that does not exist has none.
 func (c *Counter) Count(ctx context.Context) (Count, error) {
-	id, logs, err := c.letters.survey(ctx)
+	others, err := c.takeTurn(ctx)
 	if err != nil {
 		return Count{}, err
 	}
-	err = c.read(ctx, id, logs)
+	defer c.endTurn()
+	letters := &c.group.letters
+	id, logs, err := letters.survey(ctx)
+	if err != nil {
+		return Count{}, err
+	}
+	all := append([]*Counter{c}, others...)
+	catchUp(all)
+	for _, one := range all {
+		one.follow(id, logs)
+	}
+	err = c.read(ctx, logs, others)
 	if err == errOtherLog {
-		c.Resume(Count{TopicID: id})
-		err = c.read(ctx, id, logs)
+		for _, one := range all { // they have read the same log
+			one.begin(Count{TopicID: id})
+			one.follow(id, logs)
+		}
+		err = c.read(ctx, logs, others)
 	}
 	if err != nil {
-		c.letters.brokers.MarkStale(c.letters.name)
+		letters.brokers.MarkStale(letters.name)
 		return Count{}, err
 	}
 	return Count{c.ledger.Tally(), id, cloneTrails(c.trails)}, nil
 }
 
-// read gives the ledger all passes that it needs.
-func (c *Counter) read(ctx context.Context, id [16]byte, logs []letterLog) error {
-	if id != c.topicID || len(logs) < len(c.trails) {
-		return errOtherLog
+// follow forgets what the topic no longer has.
+func (c *Counter) follow(id [16]byte, logs []letterLog) {
+	isOther := id != c.topicID || len(logs) < len(c.trails)
+	for i, trail := range c.trails {
+		isOther = isOther || logs[i].end < trail.End
+	}
+	if isOther {
+		c.begin(Count{TopicID: id})
 	}
 	c.trails = append(c.trails, make([]ledger.Trail, len(logs)-len(c.trails))...)
 	for i, log := range logs {
-		if log.end < c.trails[i].End {
-			return errOtherLog
-		}
 		if c.trails[i].DropBefore(log.start) {
 			c.ledger.DropBefore(ledger.Place{Partition: log.partition, Offset: log.start})
 		}
 	}
+}
+
+// read gives the ledger all passes that it needs.
+func (c *Counter) read(ctx context.Context, logs []letterLog, others []*Counter) error {
 	for {
 		for _, log := range logs {
-			if err := c.readPartition(ctx, log); err != nil {
+			if err := c.readPartition(ctx, log, others); err != nil {
 				return err
 			}
 		}
@@ -117,64 +154,4 @@ func (c *Counter) read(ctx context.Context, id [16]byte, logs []letterLog) error
 		}
 		clear(c.next)
 	}
-}
-
-func (c *Counter) readPartition(ctx context.Context, log letterLog) error {
-	trail := &c.trails[log.partition]
-	spans := trail.From(c.next[log.partition])
-	if trail.End < log.end { // from the last known batch on, for its checksum
-		spans = append(spans, ledger.Span{max(log.start, trail.End-1), log.end})
-	}
-	hasChecksum := trail.End > log.start
-	for _, span := range spans {
-		err := c.letters.read(ctx, log, span, func(h *wire.BatchHeader, raw []byte) error {
-			end := h.BaseOffset + int64(h.LastOffsetDelta) + 1
-			isLastKnown := h.BaseOffset < trail.End && trail.End <= end
-			if isLastKnown && hasChecksum && h.CRC != trail.Checksum {
-				return errOtherLog
-			}
-			err := c.addBatch(ctx, log, h, raw)
-			if err == nil && end > trail.End {
-				trail.End, trail.Checksum = end, h.CRC
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (c *Counter) addBatch(ctx context.Context, log letterLog, h *wire.BatchHeader, raw []byte) error {
-	if h.Control() {
-		return nil
-	}
-	batch, isWhole, err := records.DecodeStored(raw) // a key may wait for the Schema Registry
-	if err != nil {
-		return fmt.Errorf("the batch at %d/%d: %w", log.partition, h.BaseOffset, err)
-	}
-	defer batch.Release()
-	if !isWhole {
-		return errors.New("compaction has removed dead letters")
-	}
-	var r identity.Record
-	first := max(h.BaseOffset, log.start, c.next[log.partition])
-	for offset := first; offset < h.BaseOffset+int64(batch.Len()); offset++ {
-		if !records.ReadLetter(batch, int(offset-h.BaseOffset), &r) { // another program has written it
-			continue
-		}
-		if h.LogAppendTime() {
-			r.Timestamp = h.MaxTimestamp
-		}
-		matters, err := c.add(ctx, ledger.Place{Partition: log.partition, Offset: offset}, r)
-		if err != nil {
-			return err
-		}
-		if matters {
-			c.trails[log.partition].Mark(offset)
-		}
-		c.next[log.partition] = offset + 1
-	}
-	return nil
 }

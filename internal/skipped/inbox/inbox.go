@@ -55,28 +55,31 @@ func termsOf(id, compare string) ledger.Terms {
 	return ledger.Terms{Identity: id, Compare: parts.Parts()}
 }
 
-// add takes any record. It reports whether that is a marked letter or a decision, of whatever rule.
-func (b book) add(ctx context.Context, at ledger.Place, r identity.Record) (matters bool, err error) {
-	d, isDecision := deadletter.UnwrapDecision(r)
-	if !isDecision {
-		var isLetter bool
-		if d.Letter, isLetter = deadletter.Unwrap(r); !isLetter || !d.Differs {
-			return false, nil
-		}
+// unwrap reports whether a record is a marked letter or a decision, of whatever rule. For a letter, it sets only d.Letter.
+func unwrap(r identity.Record) (d deadletter.Decision, isDecision, matters bool) {
+	if d, isDecision = deadletter.UnwrapDecision(r); isDecision {
+		return d, true, true
 	}
-	if !b.rule.Has(d.Topic) {
-		return true, nil
+	letter, isLetter := deadletter.Unwrap(r)
+	return deadletter.Decision{Letter: letter}, false, isLetter && letter.Differs
+}
+
+// add takes any record.
+func (b book) add(ctx context.Context, at ledger.Place, r identity.Record) error {
+	d, isDecision, matters := unwrap(r)
+	if !matters || !b.rule.Has(d.Topic) {
+		return nil
 	}
 	letter, err := b.letterOf(ctx, d.Letter, at, r.Timestamp)
 	switch {
 	case err != nil:
-		return false, err
+		return err
 	case isDecision:
 		b.ledger.AddDecision(ledger.Decision{Letter: letter, Outcome: ledger.Outcome(d.Outcome), IsInferred: d.IsInferred}, termsOf(d.Identity, d.Compare))
 	default:
 		b.ledger.AddLetter(letter)
 	}
-	return true, nil
+	return nil
 }
 
 func (b book) letterOf(ctx context.Context, l deadletter.Letter, at ledger.Place, time int64) (ledger.Letter, error) {

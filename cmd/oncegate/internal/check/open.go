@@ -21,6 +21,14 @@ func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visi
 	up.Brokers, up.Log = []string{first.addr}, nil
 	cluster := upstream.NewCluster(up, c.dialer)
 	context.AfterFunc(ctx, func() { cluster.Run(ctx) }) // by then, Run only closes the connections
+	// All counters are made first, so that each dead-letter topic is read once.
+	visited := visitedCluster{cluster, first}
+	all, counters := inbox.NewCounters(visited), make(map[int]*inbox.Counter)
+	for n, rule := range c.plan.Rules {
+		if rule.KeepsConflictsOpen() {
+			counters[n] = all.New(inbox.RuleOf(c.plan.Rules, n, c.plan.Registry))
+		}
+	}
 	isCounted = make(map[*config.KeyRule]bool)
 	sum := 0
 	c.OpenConflicts = &sum
@@ -29,7 +37,9 @@ func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visi
 		if !rule.KeepsConflictsOpen() {
 			continue
 		}
-		count, err := c.countOpen(ctx, visitedCluster{cluster, first}, n)
+		count, err := c.countOpen(ctx, visited, rule, counters[n])
+		counters[n].Close()
+		delete(counters, n) // frees its memory
 		if err != nil {
 			c.OpenConflicts = nil
 			c.warnOfUnseen(fmt.Sprintf("the open conflicts in %s could not be counted: %s", rule.DeadLetter, whyUnread(err)),
@@ -50,8 +60,7 @@ func (c *checker) checkOpen(ctx context.Context, up upstream.Config, first *visi
 	return isCounted
 }
 
-func (c *checker) countOpen(ctx context.Context, cluster visitedCluster, n int) (inbox.Count, error) {
-	rule := &c.plan.Rules[n]
+func (c *checker) countOpen(ctx context.Context, cluster visitedCluster, rule *config.KeyRule, counter *inbox.Counter) (inbox.Count, error) {
 	switch {
 	case cluster.Guarded():
 		return inbox.Count{}, errors.New("Kafka asks for a login")
@@ -60,8 +69,6 @@ func (c *checker) countOpen(ctx context.Context, cluster visitedCluster, n int) 
 	}
 	ctx, cancel := c.timeForLetters(ctx)
 	defer cancel()
-	counter := inbox.NewCounter(cluster, rule.DeadLetter, inbox.RuleOf(c.plan.Rules, n, c.plan.Registry))
-	defer counter.Close()
 	return counter.Count(ctx)
 }
 
