@@ -65,12 +65,13 @@ func (k Kafka) Check(ctx context.Context, topic string, sources ...string) ([]Pr
 
 // topicInfo is what the brokers report about a topic.
 type topicInfo struct {
-	name      string
-	missing   bool
-	creates   string // if it is missing: auto.create.topics.enable, "" if it is not known
-	forbidden bool   // Oncegate's user may not write to it
-	policy    string // cleanup.policy, "" if it is not known
-	maxBytes  int    // max.message.bytes, 0 if it is not known
+	name        string
+	missing     bool
+	creates     string // if it is missing: auto.create.topics.enable, "" if it is not known
+	forbidden   bool   // Oncegate's user may not write to it
+	policy      string // cleanup.policy; it may be empty (KIP-1161)
+	knowsPolicy bool
+	maxBytes    int // max.message.bytes, 0 if it is not known
 }
 
 // problem returns the worst problem of a dead-letter topic, or nil if it has none.
@@ -85,7 +86,7 @@ func (t *topicInfo) problem() *Problem {
 		p = Problem{p.What + " does not exist; Oncegate will ask Kafka to create it, with the brokers' defaults", "create it, with a retention that leaves you time to notice a wrong rule", false}
 	case strings.Contains(t.policy, "compact"):
 		p = Problem{p.What + " is compacted, so Kafka would delete dead letters that share a record key", "set cleanup.policy=delete on it", true}
-	case t.policy == "":
+	case !t.knowsPolicy:
 		p = Problem{"Kafka does not tell whether " + p.What + " is compacted; if it is, dead letters are lost", "give Oncegate's user DESCRIBE_CONFIGS on the topic", false}
 	default:
 		return nil
@@ -156,7 +157,7 @@ func (k Kafka) describe(ctx context.Context, topic string, create bool) (topicIn
 		return t, fmt.Errorf("the settings of %s: %w", topic, err)
 	}
 	settings := settingsIn(described)
-	t.policy = settings["cleanup.policy"]
+	t.policy, t.knowsPolicy = settings["cleanup.policy"]
 	t.maxBytes, _ = strconv.Atoi(settings["max.message.bytes"])
 	return t, nil
 }

@@ -4,10 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // While a hash slot moves, claims for it need ASKING. The probe says so beforehand, and the log names the right.
@@ -59,4 +63,9 @@ func TestOneAddressIsEnoughAfterAFailover_Slow(t *testing.T) {
 	c.Replicas[0].Ask("cluster", "failover", "takeover") // it may have done so already
 	c.Replicas[0].AwaitMaster(t)
 	open(t, nil, c.Masters[1].Addr).insist(t, 1, "abcdefghijklmnopqrstuvwxyz")
+	cfg := Config{Addresses: []string{c.Masters[1].Addr}, Window: time.Hour, Log: zap.NewNop(), Timeout: wait.Limit / 2}
+	wait.Until(t, "the probe passes", func() bool { // each node learns of the failover by itself
+		_, err := Probe(t.Context(), cfg)
+		return err == nil
+	})
 }

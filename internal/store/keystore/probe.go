@@ -53,14 +53,22 @@ func (s *backend) infoOfMasters(ctx context.Context) (all []map[string]string, e
 	var mu sync.Mutex
 	ask := func(ctx context.Context, master *redis.Client) error {
 		text, err := master.Info(ctx).Result()
+		if err != nil {
+			return err
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		all = append(all, parseInfo(text))
-		return err
+		return nil
 	}
 	switch client := s.client().(type) {
 	case *redis.ClusterClient:
-		err = client.ForEachMaster(ctx, ask)
+		err = client.ForEachMaster(ctx, func(ctx context.Context, master *redis.Client) error {
+			if !hasSlots(ctx, client, master) { // a former master stays listed while it is away
+				return nil
+			}
+			return ask(ctx, master)
+		})
 	case *redis.Client:
 		err = ask(ctx, client)
 	}

@@ -74,5 +74,28 @@ func (c *checker) findRestored(ctx context.Context, rule *config.KeyRule, t *tal
 			}
 		})
 	}
+	if err == nil {
+		t.lettersFrom, err = keptSince(ctx, letters.FromStart())
+	}
 	t.lettersUnread = err != nil
+}
+
+// keptSince returns the time from which Kafka has deleted no letter, in milliseconds. It is 0 if Kafka has deleted none.
+func keptSince(ctx context.Context, letters *audit.Topic) (since int64, _ error) {
+	for _, r := range letters.Ranges {
+		if r.LogStart == 0 {
+			continue
+		}
+		letters.Ranges = []audit.Range{r}
+		oldest := time.Now().UnixMilli() // if none is left
+		for e, err := range letters.Entries(ctx) {
+			if err != nil {
+				return 0, err
+			}
+			oldest = e.Timestamp
+			break
+		}
+		since = max(since, oldest)
+	}
+	return since, ctx.Err()
 }

@@ -52,6 +52,8 @@ func (c *checker) checkRepeats(rule *config.KeyRule, s *Sample) {
 		c.Note(text, "if they are messages of their own, correct the rule; until then, they go to "+rule.DeadLetter)
 	case different > 0 && rule.DropConflicts:
 		c.Note(text, "conflict=drop says that they are repeats; if they are messages of their own, they are lost")
+	case different > 0 && rule.Enforce && s.beforeLetters == s.Different:
+		c.Note(text, "they are older than the oldest letter in "+rule.DeadLetter+", so they may be conflicts that were put back. If not, correct the rule; "+findID)
 	case different > 0 && rule.Enforce: // a dead-letter topic would keep them, but no consumer would see them
 		c.Problem(text, "if they are messages of their own, correct the rule; "+findID+". If they are repeats, "+accept)
 	case different > 0:

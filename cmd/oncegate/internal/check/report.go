@@ -71,7 +71,10 @@ type Sample struct {
 	Restored int `json:"restored"`
 
 	lettersUnread bool // so Restored may be too low
-	respelt       int  // repeats in which only the form of a compared number differs
+	// A conflict that was put back shows only by its dead letter. Kafka may have deleted those from before lettersFrom.
+	lettersFrom   int64
+	beforeLetters int // of Different: those that are older than that
+	respelt       int // repeats in which only the form of a compared number differs
 
 	unseenParts []string // the parts of compare= that no record has
 	uncompared  int      // repeats that compare= accepts, although they differ in more than times and traces

@@ -181,22 +181,10 @@ func (t *tally) enforce() {
 			continue
 		}
 		t.Repeats++
-		original := &t.table.Rows[first.number]
 		if t.compare != nil {
 			t.addCompared(first, r, found, ignored)
-			continue
-		}
-		if original.Content != repeat.Content {
-			t.otherContent++
-		}
-		switch t.table.Compare(original, repeat, found) {
-		case fields.InTimes:
-			t.Retimed++
-		case fields.InMore:
-			t.Different++
-			if original.Content == repeat.Content {
-				t.otherHeaders++
-			}
+		} else {
+			t.addWhole(first, r, found)
 		}
 	}
 	t.DifferIn = found.Parts(fields.InMore)
@@ -227,6 +215,30 @@ func (t *tally) newDeliveries() int {
 	return len(deliveries) - len(ids)
 }
 
+// addWhole counts a repeat under a rule without compare=. It adds the parts that differ to found.
+func (t *tally) addWhole(first, repeat row, found fields.Differences) {
+	a, b := &t.table.Rows[first.number], &t.table.Rows[repeat.number]
+	if a.Content != b.Content {
+		t.otherContent++
+	}
+	switch t.table.Compare(a, b, found) {
+	case fields.InTimes:
+		t.Retimed++
+	case fields.InMore:
+		t.addDifferent(repeat)
+		if a.Content == b.Content {
+			t.otherHeaders++
+		}
+	}
+}
+
+func (t *tally) addDifferent(repeat row) {
+	t.Different++
+	if 0 < repeat.time && repeat.time < t.lettersFrom {
+		t.beforeLetters++
+	}
+}
+
 // addCompared counts a repeat under a rule with compare=. It adds the parts that differ to found if the repeat is
 // a conflict, and otherwise to ignored.
 func (t *tally) addCompared(first, repeat row, found, ignored fields.Differences) {
@@ -234,7 +246,7 @@ func (t *tally) addCompared(first, repeat row, found, ignored fields.Differences
 	if first.content != repeat.content {
 		t.table.Compare(a, b, found)
 		t.otherContent++
-		t.Different++
+		t.addDifferent(repeat)
 		return
 	}
 	if first.spelling != repeat.spelling {
