@@ -106,8 +106,9 @@ func (c raceCase) run(t *testing.T) {
 }
 
 // keepsLastValues reports whether more than losses is judged. Without READ, nobody can find out what has become of a write
-// in doubt. It is stored again without a check, and now and then behind another racer's newer value.
-func (c raceCase) keepsLastValues() bool { return !c.lacksRead || !c.doubts }
+// in doubt. It is stored again without a check, and now and then behind another racer's newer value. The same happens
+// if a racer pauses for a second before its write, and its slot gets no fence because of a tombstone; see avoidSlot.
+func (c raceCase) keepsLastValues() bool { return !c.lacksRead || !c.doubts && !c.tombstones }
 
 // drawRecords returns the words for rows of a round, and notes the values of each record key.
 func (c raceCase) drawRecords(random *dice.Dice, round int, sent map[string][]string) (words []string) {

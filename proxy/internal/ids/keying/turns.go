@@ -212,7 +212,7 @@ func (j *job) carryOut() (isOver bool, err error) {
 }
 
 // avoidSlot closes the verdict's slot, waits for its writer, or gives it up. Its records must not be written yet, so it gets no
-// fence. A duplicate is better than a wrong last value.
+// fence. So if its writer has only paused, these records can still land after newer ones.
 func (j *job) avoidSlot() error {
 	j.fallback.NeedsLookup = false
 	err := j.fallback.Run(j.ctx, &j.login, j.kb, resolver.NotShown)
