@@ -39,6 +39,14 @@ type Options struct {
 	List    bool   // keep the places of all duplicates, for Auditor.List
 }
 
+func (o *Options) checks() int64 { return count(o.Sequence) + count(o.checksIDs()) + count(o.Content) }
+
+// MemoryFor returns the Memory with which so many records need no disk. The check by sequence keeps only one item for each
+// batch, so it may need much less.
+func (o *Options) MemoryFor(records int64) int64 {
+	return records * digestBytes * (o.checks() + count(o.List)) // each gets the same share
+}
+
 // minMemory is the least memory for one check, in bytes.
 const minMemory = 1 << 20
 
@@ -57,12 +65,9 @@ type Auditor struct {
 	result Result
 }
 
-// NewAuditor returns an auditor for the topic's ranges. The caller must close it.
-func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
-	var checks int64
-	for _, on := range []bool{o.Sequence, o.checksIDs(), o.Content} {
-		checks += count(on)
-	}
+// NewAuditor returns an auditor for the topic's ranges. Its work fails once ctx ends. The caller must close it.
+func NewAuditor(ctx context.Context, t *audit.Topic, o Options) (*Auditor, error) {
+	checks := o.checks()
 	if checks == 0 {
 		return nil, errors.New("audit: no check is selected")
 	}
@@ -76,18 +81,19 @@ func NewAuditor(t *audit.Topic, o Options) (*Auditor, error) {
 		Cleanup: t.Cleanup,
 		Ranges:  t.Ranges,
 	}}
+	place := spillPlace{o.TempDir, ctx.Err}
 	if o.Sequence {
-		a.marks = newMarkSpill(o.TempDir, memory)
+		a.marks = newMarkSpill(place, memory)
 	}
 	if o.checksIDs() {
 		a.rule = newIDCheck(t, &o)
-		a.keys = newDigestSpill(o.TempDir, memory)
+		a.keys = newDigestSpill(place, memory)
 	}
 	if o.Content {
-		a.bodies = newDigestSpill(o.TempDir, memory)
+		a.bodies = newDigestSpill(place, memory)
 	}
 	if o.List {
-		a.list = &listing{places: newDuplicateSpill(o.TempDir, memory), spans: make(map[int32][2]int64)}
+		a.list = &listing{places: newDuplicateSpill(place, memory), spans: make(map[int32][2]int64)}
 	}
 	return a, nil
 }

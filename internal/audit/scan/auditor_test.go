@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { os.Exit(audited.Main(m)) }
 func auditTopic(t testing.TB, topic *audit.Topic, o Options) *Result {
 	t.Helper()
 	o.Memory, o.Keep, o.TempDir = max(o.Memory, 3*minMemory), 10, t.TempDir()
-	a, err := NewAuditor(topic, o)
+	a, err := NewAuditor(t.Context(), topic, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -189,10 +189,10 @@ func TestAuditWithLittleMemory(t *testing.T) {
 }
 
 func TestAuditorRefusesNonsense(t *testing.T) {
-	if _, err := NewAuditor(&audit.Topic{}, Options{Memory: 1 << 30}); err == nil {
+	if _, err := NewAuditor(t.Context(), &audit.Topic{}, Options{Memory: 1 << 30}); err == nil {
 		t.Error("an audit without a check was accepted")
 	}
-	if _, err := NewAuditor(&audit.Topic{}, Options{Sequence: true, Content: true, Memory: minMemory}); err == nil {
+	if _, err := NewAuditor(t.Context(), &audit.Topic{}, Options{Sequence: true, Content: true, Memory: minMemory}); err == nil {
 		t.Error("too little memory was accepted")
 	}
 }

@@ -49,7 +49,7 @@ func BenchmarkAudit(b *testing.B) {
 	const records, memory = 10_000_000, 64 << 20
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(memory + memory/4 + 64<<20))
 	for b.Loop() {
-		a, err := NewAuditor(&audit.Topic{Name: "many"}, Options{Sequence: true, Content: true, Memory: memory, TempDir: b.TempDir(), Keep: 10})
+		a, err := NewAuditor(b.Context(), &audit.Topic{Name: "many"}, Options{Sequence: true, Content: true, Memory: memory, TempDir: b.TempDir(), Keep: 10})
 		if err != nil {
 			b.Fatal(err)
 		}

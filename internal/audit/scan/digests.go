@@ -23,6 +23,9 @@ type digest struct {
 	transactional bool
 }
 
+// digestBytes is the size of a digest in memory.
+const digestBytes = 40
+
 // repeats reports whether d is a copy of an earlier record, within a window. A window of 0 means no
 // limit.
 func (d *digest) repeats(earlier *digest, window time.Duration) bool {
@@ -33,11 +36,11 @@ func (d *digest) place() audit.Place { return audit.Place{Partition: d.partition
 
 // newDigestSpill returns a spill that puts equal records next to each other, the
 // oldest first.
-func newDigestSpill(dir string, memory int64) *spill[digest] {
+func newDigestSpill(place spillPlace, memory int64) *spill[digest] {
 	return &spill[digest]{
-		dir:   dir,
-		limit: itemsIn(memory, 40),
-		size:  39,
+		spillPlace: place,
+		limit:      itemsIn(memory, digestBytes),
+		size:       39,
 		compare: func(a, b digest) int {
 			if c := cmp.Compare(a.high, b.high); c != 0 { // nearly always
 				return c

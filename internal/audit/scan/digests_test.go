@@ -15,7 +15,7 @@ func checkDigests(t interface{ Fatal(...any) }, es []audit.Entry, window time.Du
 	found := newFindings(100)
 	found.check(DuplicateByContent)
 	c := &digestCheck{kind: DuplicateByContent, window: window, found: found}
-	sorter := newDigestSpill("", minMemory)
+	sorter := newDigestSpill(inDir(""), minMemory)
 	h := newHasher()
 	for i := range es {
 		if err := sorter.add(h.content(&es[i])); err != nil {

@@ -18,11 +18,11 @@ type Duplicate struct {
 }
 
 // newDuplicateSpill returns a spill that sorts duplicates in the order in which a topic is read.
-func newDuplicateSpill(dir string, memory int64) *spill[Duplicate] {
+func newDuplicateSpill(place spillPlace, memory int64) *spill[Duplicate] {
 	return &spill[Duplicate]{
-		dir:   dir,
-		limit: itemsIn(memory, 56),
-		size:  33,
+		spillPlace: place,
+		limit:      itemsIn(memory, 56),
+		size:       33,
 		compare: func(a, b Duplicate) int {
 			if c := comparePlaces(a.Place, b.Place); c != 0 {
 				return c

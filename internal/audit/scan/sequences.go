@@ -33,11 +33,11 @@ func (m *mark) sequences() *Sequences { return &Sequences{m.producer, m.epoch, m
 // newMarkSpill returns a spill that sorts by partition and producer. Later epochs
 // come first, so that batches of an old epoch can be compared with the start of a
 // newer one.
-func newMarkSpill(dir string, memory int64) *spill[mark] {
+func newMarkSpill(place spillPlace, memory int64) *spill[mark] {
 	return &spill[mark]{
-		dir:   dir,
-		limit: itemsIn(memory, 32),
-		size:  30,
+		spillPlace: place,
+		limit:      itemsIn(memory, 32),
+		size:       30,
 		compare: func(a, b mark) int {
 			return cmp.Or(
 				cmp.Compare(a.partition, b.partition), cmp.Compare(a.producer, b.producer),

@@ -30,7 +30,7 @@ func checkSequences(t interface{ Fatal(...any) }, marks []mark, whole bool) *fin
 	found := newFindings(100)
 	found.check(DuplicateBySequence, Gap, OrderBreak)
 	s := &sequenceCheck{found: found, whole: map[int32]bool{0: whole}, newer: noOffset}
-	sorter := newMarkSpill("", minMemory)
+	sorter := newMarkSpill(inDir(""), minMemory)
 	for _, m := range marks {
 		if err := sorter.add(m); err != nil {
 			t.Fatal(err)

@@ -18,6 +18,16 @@ const (
 	runBuffer  = 32 << 10
 )
 
+// spillPlace is what the spills of one audit share.
+type spillPlace struct {
+	dir string // of temporary files; empty: the system's
+	// interrupted returns an error once the audit must end. Sorting and merging can take minutes.
+	interrupted func() error
+}
+
+// checkEach is after how many steps a spill asks whether it is interrupted.
+const checkEach = 4096
+
 // spill sorts more items than fit in memory. It sorts each full buffer, writes it to
 // a temporary file, and merges the files at the end.
 type spill[T any] struct {
@@ -26,8 +36,8 @@ type spill[T any] struct {
 	encode  func([]byte, *T)
 	decode  func([]byte, *T)
 
-	dir     string // of temporary files; empty: the system's
-	limit   int    // items in memory
+	spillPlace
+	limit   int // items in memory
 	buffer  []T
 	runs    []*os.File
 	written int64 // bytes
@@ -50,20 +60,40 @@ func (s *spill[T]) add(item T) error {
 
 // flush sorts the buffer and writes it as a run.
 func (s *spill[T]) flush() error {
-	s.sortBuffer()
-	err := s.write(func(yield func(*T, error) bool) {
-		for i := range s.buffer {
-			if !yield(&s.buffer[i], nil) {
-				return
-			}
-		}
-	})
+	err := s.write(s.sortedBuffer)
 	s.buffer = s.buffer[:0]
 	return err
 }
 
-func (s *spill[T]) sortBuffer() {
-	slices.SortFunc(s.buffer, s.compare)
+// sortedBuffer sorts the buffer, and yields its items.
+func (s *spill[T]) sortedBuffer(yield func(*T, error) bool) {
+	var err error
+	steps := 0
+	slices.SortFunc(s.buffer, func(a, b T) int {
+		if steps++; steps%checkEach == 0 {
+			err = s.interrupted()
+		}
+		if err != nil { // among equal items, the sort ends quickly
+			return 0
+		}
+		return s.compare(a, b)
+	})
+	for i := range s.buffer {
+		if !s.pass(i, &s.buffer[i], yield) {
+			return
+		}
+	}
+}
+
+// pass yields the nth item, or else the interruption. It reports whether to go on.
+func (s *spill[T]) pass(n int, item *T, yield func(*T, error) bool) bool {
+	if n%checkEach == 0 {
+		if err := s.interrupted(); err != nil {
+			yield(nil, err)
+			return false
+		}
+	}
+	return yield(item, nil)
 }
 
 // write writes items to a new run.
@@ -92,6 +122,15 @@ func (s *spill[T]) write(items iter.Seq2[*T, error]) error {
 	return nil
 }
 
+// TryDisk returns an error if nothing can be sorted on disk.
+func (o *Options) TryDisk() error {
+	f, err := os.CreateTemp(o.TempDir, "oncegate-audit-")
+	if err != nil {
+		return err
+	}
+	return closeAll([]*os.File{f})
+}
+
 func spillError(err error) error {
 	return fmt.Errorf("sorting on disk: %w (about 40 bytes a record; TMPDIR names the directory)", err)
 }
@@ -100,12 +139,7 @@ func spillError(err error) error {
 func (s *spill[T]) sorted() iter.Seq2[*T, error] {
 	return func(yield func(*T, error) bool) {
 		if len(s.runs) == 0 {
-			s.sortBuffer()
-			for i := range s.buffer {
-				if !yield(&s.buffer[i], nil) {
-					return
-				}
-			}
+			s.sortedBuffer(yield)
 			return
 		}
 		if len(s.buffer) > 0 {
@@ -152,9 +186,9 @@ func (s *spill[T]) merge(runs []*os.File) iter.Seq2[*T, error] {
 			}
 		}
 		heap.Init(m)
-		for len(m.heads) > 0 {
+		for n := 0; len(m.heads) > 0; n++ {
 			r := m.heads[0]
-			if !yield(&r.item, nil) {
+			if !s.pass(n, &r.item, yield) {
 				return
 			}
 			more, err := r.next()

@@ -14,7 +14,7 @@ import (
 
 func newNumberSpill(dir string, limit int) *spill[uint64] {
 	return &spill[uint64]{
-		dir: dir, limit: limit, size: 8,
+		spillPlace: inDir(dir), limit: limit, size: 8,
 		compare: func(a, b uint64) int { return cmp.Compare(a, b) },
 		encode:  func(b []byte, n *uint64) { binary.BigEndian.PutUint64(b, *n) },
 		decode:  func(b []byte, n *uint64) { *n = binary.BigEndian.Uint64(b) },
@@ -72,7 +72,7 @@ func TestItemsOnDisk(t *testing.T) {
 			rapid.Int64().Draw(t, "producer"), rapid.Int64().Draw(t, "offset"), rapid.Int32().Draw(t, "partition"),
 			rapid.Int32().Draw(t, "base"), rapid.Int32().Draw(t, "last"), rapid.Int16().Draw(t, "epoch"),
 		}
-		marks := newMarkSpill("", minMemory)
+		marks := newMarkSpill(inDir(""), minMemory)
 		b := make([]byte, marks.size)
 		marks.encode(b, &m)
 		var m2 mark
@@ -83,7 +83,7 @@ func TestItemsOnDisk(t *testing.T) {
 			rapid.Uint64().Draw(t, "high"), rapid.Uint64().Draw(t, "low"), rapid.Int64().Draw(t, "time"),
 			rapid.Int64().Draw(t, "offset"), rapid.Int32().Draw(t, "partition"), rapid.Uint16().Draw(t, "sum"), rapid.Bool().Draw(t, "transactional"),
 		}
-		digests := newDigestSpill("", minMemory)
+		digests := newDigestSpill(inDir(""), minMemory)
 		b = make([]byte, digests.size)
 		digests.encode(b, &d)
 		var d2 digest

@@ -206,6 +206,7 @@ func (j *judge) addNotes() {
 	note(j.Column("json:headers.task") != nil && j.Column("json:properties.delivery_tag") != nil,
 		"these look like Celery's tasks, which keep their id when they are retried or replaced; take the id from docs/recipes.md#celery")
 	note(j.opaque > 0, "values that begin like those of a Schema Registry: %d; if they are Avro, set SCHEMA_REGISTRY_URL to see their fields", j.opaque)
+	note(j.large > 0, "values larger than %d MiB, whose fields were not looked at: %d; a rule can still read an id there, so try one with --by json:PATH", identity.MaxListedValue>>20, j.large)
 	note(j.uncommitted > 0, "records of aborted or open transactions, which were not looked at: %d", j.uncommitted)
 	note(j.isCompacted(), "the topic is compacted: duplicates and updates may be gone already")
 	note(j.Cleanup == "", "the topic's cleanup.policy is unknown (permission DescribeConfigs is missing): if it is compacted, a field may be unique only because its updates are gone")

@@ -178,7 +178,7 @@ func (b *broker) checkRule(s *Suggestion, topic *audit.Topic, o Options) {
 	if rule.Window == 0 {
 		rule.Window = cfg.IdempotencyWindow
 	}
-	auditor, err := scan.NewAuditor(topic, scan.Options{Identity: id, Registry: o.Registry, Deliveries: o.Deliveries, Window: rule.Window, Memory: 1 << 20})
+	auditor, err := scan.NewAuditor(b.Context(), topic, scan.Options{Identity: id, Registry: o.Registry, Deliveries: o.Deliveries, Window: rule.Window, Memory: 1 << 20})
 	b.must(err)
 	defer auditor.Close()
 	for batch, err := range topic.Batches(b.Context()) {

@@ -111,7 +111,9 @@ func (s *sampler) take(ctx context.Context, reader *identity.Reader, e *audit.En
 	if err != nil {
 		return err
 	}
-	if s.Registry == nil && identity.NamesSchema(&record) && (len(parts) == 0 || !isField(parts[len(parts)-1].Kind)) {
+	if len(record.Value) > identity.MaxListedValue {
+		s.large++
+	} else if s.Registry == nil && identity.NamesSchema(&record) && (len(parts) == 0 || !isField(parts[len(parts)-1].Kind)) {
 		s.opaque++
 	}
 	s.Add(&record, parts, omitted...)

@@ -24,6 +24,7 @@ type Sample struct {
 	origins     []origin // one for each row
 	uncommitted int      // records of aborted and open transactions; they have no rows
 	opaque      int      // values with a registry's prefix that were read without a registry
+	large       int      // values whose fields were not listed, because of their size
 }
 
 // origin says where, when and how a record was written.

@@ -17,7 +17,7 @@ const MaxCandidates = 256
 
 const (
 	candidateName  = 1 << 10  // bytes
-	candidateValue = MaxField // of a record's value
+	MaxListedValue = MaxField // the size of a record's value, above which List leaves out its fields
 )
 
 // Limits say how much of a record is listed.
@@ -74,7 +74,7 @@ func (r *Reader) List(ctx context.Context, rec *Record, limits Limits) ([]Candid
 	if len(rec.Value) == 0 {
 		return l.all, nil, nil
 	}
-	if len(rec.Value) > candidateValue {
+	if len(rec.Value) > MaxListedValue {
 		return l.all, []Omission{{IsPartial: true}}, nil
 	}
 	if r.json.scan(rec.Value, []path{nil}) == Found {

@@ -44,7 +44,7 @@ func Audit(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	code, err := run(ctx, f, stdout, stderr)
 	if err != nil {
-		fmt.Fprintf(stderr, "oncegate audit: %v\n", err)
+		fmt.Fprintf(stderr, "oncegate audit: %v\n", whyEnded(ctx, err))
 		return auditFailed
 	}
 	return code
@@ -99,7 +99,10 @@ func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_
 	if err != nil {
 		return nil, err
 	}
-	auditor, err := scan.NewAuditor(topic, f.options)
+	if err := f.fitMemory(topic); err != nil {
+		return nil, err
+	}
+	auditor, err := scan.NewAuditor(ctx, topic, f.options)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +110,7 @@ func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_
 
 	// Without a limit, the garbage collector lets the heap grow to twice the memory in use, including
 	// the sort buffers.
-	previous := debug.SetMemoryLimit(f.options.Memory + f.options.Memory/4 + auditOverhead)
+	previous := debug.SetMemoryLimit(heapLimit(f.options.Memory))
 	defer debug.SetMemoryLimit(previous)
 
 	p := newProgress(stderr, topic.Total())
@@ -132,7 +135,3 @@ func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_
 	p.end()
 	return result, listDuplicates(ctx, auditor, f, stdout, stderr)
 }
-
-// auditOverhead is the memory for everything except the checks: broker responses, decompressors and
-// the program itself. With less, the garbage collector would run all the time.
-const auditOverhead = 64 << 20

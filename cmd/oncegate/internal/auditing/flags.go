@@ -81,7 +81,7 @@ func parseOrHelp(set *flag.FlagSet, args []string, usage string, stderr io.Write
 
 func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
 	f := &auditFlags{failOn: make(map[scan.FindingKind]bool)}
-	f.options.Memory = 64 << 20
+	f.options.Memory = defaultMemory
 	set := flag.NewFlagSet("oncegate audit", flag.ContinueOnError)
 	f.cluster.AddTo(set, "")
 	set.Func("topic", "the `topic` to read; with --suggest, a list as in a rule, such as orders,payments-*", func(s string) error {

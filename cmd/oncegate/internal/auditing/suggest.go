@@ -81,7 +81,8 @@ func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (c
 	} else if o.Registry != nil {
 		defer o.Registry.Close()
 	}
-	previous := debug.SetMemoryLimit(o.Memory + o.Memory/4 + auditOverhead)
+	o.Memory = min(o.Memory, spareIn(setup.ToolMemory())) // the sample is then smaller
+	previous := debug.SetMemoryLimit(heapLimit(o.Memory))
 	defer debug.SetMemoryLimit(previous)
 
 	var all Suggestions
@@ -159,5 +160,13 @@ func adviseTopic(ctx context.Context, client *kgo.Client, name string, f *auditF
 		return nil, err
 	}
 	p.comparing()
-	return suggest.Judge(sample, f.options.Window), nil
+	// Judge is pure, so it can be left behind when the user presses Ctrl-C.
+	judged := make(chan *suggest.Advice, 1)
+	go func() { judged <- suggest.Judge(sample, f.options.Window) }()
+	select {
+	case advice := <-judged:
+		return advice, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
