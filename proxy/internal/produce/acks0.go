@@ -12,7 +12,7 @@ import (
 // Pass reports whether the writer takes no batch of a request with acks=0 and the given size, and then counts it. The
 // caller must forward it. Otherwise the caller must treat it like any other request, and set Request.Acks0.
 func (s *Pipeline) Pass(size int) bool {
-	forIDs := s.keying.Memory()
+	forIDs, _ := s.keying.Memory()
 	isTooLarge := forIDs > 0 && int64(size)+int64(len(s.view.Partitions))*partitionBytes+forIDs > s.cfg.MemoryBudget
 	if !isTooLarge && (forIDs > 0 || s.wouldStampAny()) {
 		return false

@@ -30,14 +30,16 @@ const (
 )
 
 // Memory returns the bytes that the request needs until it is answered, besides its frame. It fails if
-// both together exceed the whole memory budget.
+// the request is too large for the whole memory budget.
 func (s *Pipeline) Memory(ofFrame int64) (int64, error) {
 	partitions := len(s.view.Partitions)
-	more := int64(max(0, partitions-fewPartitions))*partitionBytes + s.keying.Memory()
+	ofIDs, ofJobs := s.keying.Memory()
+	more := int64(max(0, partitions-fewPartitions))*partitionBytes + ofIDs
 	if ofFrame+more > s.cfg.MemoryBudget {
 		return 0, &frame.Error{Reason: fmt.Sprintf("a Produce request for %d partitions needs more memory than MEMORY_BUDGET_BYTES=%d", partitions, s.cfg.MemoryBudget)}
 	}
-	return more, nil
+	// Its client would send a refused request again for ever. So one whose jobs exceed the budget takes all of it, and goes alone.
+	return min(more+ofJobs, s.cfg.MemoryBudget-ofFrame), nil
 }
 
 // Decide sets the disposition of each batch of p, and may block. Afterwards p.IsAnswered is set, or p.Sent has

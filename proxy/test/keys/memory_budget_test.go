@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/ids/keying"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/kit/audited"
 	"github.com/oncegate/oncegate/test/kit/batches"
 	"github.com/oncegate/oncegate/test/kit/fake"
 )
@@ -77,6 +79,32 @@ func TestKeyedRecordsTakeMemory(t *testing.T) {
 	c.Send(ProduceRequest(9, 1, Plain(0, many, Recent), Plain(1, many, Recent)))
 	c.MustBeClosed()
 	r.Logged(t, "needs more memory than MEMORY_BUDGET_BYTES")
+}
+
+// Each batch under a rule has a goroutine and a copy. A request whose batches exceed the budget is still served.
+func TestKeyedBatchesTakeMemory(t *testing.T) {
+	t.Parallel()
+	const partitions = 60
+	for budget, atLeast := range map[int64]int64{4 << 20: 8 << 10 * partitions, 256 << 10: 256 << 10} {
+		r := NewKeyedRig(t, func(c *proxy.Config) { c.MemoryBudget, c.MaxFrame = budget, int(budget) })
+		if _, err := kadm.NewClient(audited.Client(t, r.Broker)).UpdatePartitions(t.Context(), partitions, Topic); err != nil {
+			t.Fatal(err)
+		}
+		var all []Batch
+		for partition := range int32(partitions) {
+			all = append(all, Plain(partition, "a", Recent))
+		}
+		c, release := r.Dial(t), make(chan struct{})
+		held, req := r.HoldProduce(release), ProduceRequest(9, 1, all...)
+		id := c.Send(req)
+		<-held
+		Expect(t, "they are counted", r.Memory.Used() >= atLeast, true)
+		close(release)
+		for _, answer := range AnswersOf(c.Receive(req, id)) {
+			Expect(t, "answer", answer.Code, 0)
+		}
+		Eventually(t, "the memory is given back", func() bool { return r.Memory.Used() == 0 })
+	}
 }
 
 // A request has arrived, and waits for more memory for its keys. Meanwhile it still counts. Otherwise

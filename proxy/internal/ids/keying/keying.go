@@ -206,15 +206,22 @@ func (s *Step) codeFor(err error, topic string) int16 {
 // RecordBytes is the memory that a record with an id takes while it is in flight.
 const RecordBytes = 128
 
-// Memory returns how many bytes the ids of the request need. The request's size does not show that: a few
+// A batch under a rule gets a job, with a goroutine and a copy of at least frame.MinChunk. A partition has only one job at a
+// time. So the first few batches of a request are not counted, or a backlog for a few partitions would use up the budget.
+const (
+	jobBytes = 16 << 10
+	fewJobs  = 16
+)
+
+// Memory returns how many bytes the request's ids need, and the jobs of its batches. The request's size does not show that: a few
 // compressed kilobytes can hold many thousand records.
-func (s *Step) Memory() (need int64) {
+func (s *Step) Memory() (ofIDs, ofJobs int64) {
 	if s.cfg.Keys == nil {
-		return 0
+		return 0, 0
 	}
 	var rule *keyed.Rule
 	nameUnknown := false // the topic's name is not known yet, so it may have a rule
-	topicIndex := -1
+	topicIndex, jobs := -1, int64(0)
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
 		if part.TopicIndex != topicIndex {
@@ -224,10 +231,11 @@ func (s *Step) Memory() (need int64) {
 		}
 		n := part.Batch.RecordCount
 		if part.Problem == wire.BatchOK && n <= records.MaxRecords && (nameUnknown || s.rules.chooseRule(part, rule).rule != nil) {
-			need += int64(n) * RecordBytes
+			ofIDs += int64(n) * RecordBytes
+			jobs++
 		}
 	}
-	return need
+	return ofIDs, max(0, jobs-fewJobs) * jobBytes
 }
 
 // NoticeForwarded gives a notice that says why the rules are not applied to a batch with acks=0 that is forwarded
