@@ -23,7 +23,7 @@ var allowed = map[string]string{
 	"cmd/oncegate":                        "auditing certs check command config counts credentials deadletter demo filling identity inbox inject journal kafkalog keyed keystore match peer proxy records redirect setup telemetry upstream",
 	"cmd/oncegate/internal/auditing":      "audit command config deadletter export fields find identity idtext match records restore scan setup suggest upstream",
 	"cmd/oncegate/internal/setup":         "certs config identity oauth upstream",
-	"cmd/oncegate/internal/check":         "audit command config deadletter fields identity inbox journal kafkalog match ports records restore sizing upstream",
+	"cmd/oncegate/internal/check":         "audit command config deadletter fields identity inbox journal kafkalog match ports records restore setup sizing upstream",
 	"cmd/oncegate/internal/command":       "config match",
 	"cmd/oncegate/internal/demo":          "audit faults journal keyed proxy records referee telemetry upstream",
 	"cmd/oncegate/internal/inject":        "certs config limit origin",

@@ -13,7 +13,7 @@ func (t *Topic) ExpectAtOnce(end int64) {
 
 // FirstAnswer returns the batches at the start of the first partition.
 func (t *Topic) FirstAnswer(ctx context.Context) ([]byte, error) {
-	p, err := t.fetch(ctx, t.Ranges[0], 0, true)
+	p, err := t.fetch(ctx, t.Ranges[0], 0, fetchBytes, true)
 	if err != nil {
 		return nil, err
 	}

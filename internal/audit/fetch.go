@@ -21,6 +21,9 @@ import (
 // more if a single batch is larger.
 const fetchBytes = 2 << 20
 
+// firstFetchBytes is the size of a range's first response. They grow from there, so that a short range costs little.
+const firstFetchBytes = 64 << 10
+
 // Batches reads partition after partition, each in the order of its offsets.
 // It ends with the first error. It always includes aborted batches, because they
 // use up sequence numbers.
@@ -109,11 +112,12 @@ func (t *Topic) readRange(ctx context.Context, r Range, yield func(*Batch, error
 // fetchRange fetches a range and sends it to chunks, which it closes at the end.
 func (t *Topic) fetchRange(ctx context.Context, r Range, chunks chan<- chunk) {
 	defer close(chunks)
-	for at := r.Start; at < r.End; {
+	size := int32(firstFetchBytes)
+	for at := r.Start; at < r.End; size = min(2*size, fetchBytes) {
 		// Below the last stable offset, the broker returns all records and says
 		// which transactions were aborted.
 		belowLSO := at < r.stable
-		p, err := t.fetch(ctx, r, at, belowLSO)
+		p, err := t.fetch(ctx, r, at, size, belowLSO)
 		if kafkaerr.Is(err, sarama.ErrOffsetOutOfRange) {
 			at, err = t.skipRemoved(ctx, r, at)
 			if err == nil {
@@ -165,13 +169,13 @@ func (t *Topic) skipRemoved(ctx context.Context, r Range, at int64) (int64, erro
 
 // fetch sends a Fetch request to the partition's leader. It retries for a while, because leaders
 // move, and a new leader doesn't know the high watermark at first.
-func (t *Topic) fetch(ctx context.Context, r Range, at int64, committed bool) (*kmsg.FetchResponseTopicPartition, error) {
+func (t *Topic) fetch(ctx context.Context, r Range, at int64, size int32, committed bool) (*kmsg.FetchResponseTopicPartition, error) {
 	deadline := time.Now().Add(t.retryTimeout)
 	if r.awaitsReplicas { // Kafka drops a follower that hangs only after 30 to 45 seconds
 		deadline = deadline.Add(t.retryTimeout)
 	}
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
-		p, err := t.tryFetch(ctx, r, at, committed)
+		p, err := t.tryFetch(ctx, r, at, size, committed)
 		if err == nil || kafkaerr.Is(err, sarama.ErrOffsetOutOfRange) || !isRetriable(err) || time.Now().After(deadline) {
 			return p, err
 		}
@@ -196,8 +200,8 @@ func isRetriable(err error) bool {
 	return !hasCode || kafkaerr.IsRetriable(code) || kafkaerr.Is(err, sarama.ErrUnknown) // as after a failed read from remote storage
 }
 
-func (t *Topic) tryFetch(ctx context.Context, r Range, at int64, committed bool) (*kmsg.FetchResponseTopicPartition, error) {
-	req := kafkalog.FetchRequest(t.Name, r.Partition, at, fetchBytes)
+func (t *Topic) tryFetch(ctx context.Context, r Range, at int64, size int32, committed bool) (*kmsg.FetchResponseTopicPartition, error) {
+	req := kafkalog.FetchRequest(t.Name, r.Partition, at, size)
 	req.Topics[0].TopicID = t.id
 	req.MaxWaitMillis, req.MinBytes = 500, 1
 	if committed {

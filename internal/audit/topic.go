@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -65,7 +64,7 @@ type Topic struct {
 	// retryTimeout is how long a broker may fail before reading stops with an error.
 	retryTimeout time.Duration
 	decoder      kgo.Decompressor
-	moved        atomic.Int64
+	moved        *atomic.Int64 // nil if it was never opened
 }
 
 // Compacted reports whether compaction may have removed records.
@@ -87,7 +86,12 @@ func (t *Topic) AwaitsReplicas() bool {
 
 // Moved returns the number of offsets that retention removed before they were
 // read.
-func (t *Topic) Moved() int64 { return t.moved.Load() }
+func (t *Topic) Moved() int64 {
+	if t.moved == nil {
+		return 0
+	}
+	return t.moved.Load()
+}
 
 // OpenTopic opens a topic for reading. The client needs the permissions Describe
 // and Read on it. With DescribeConfigs, compaction is recognised too.
@@ -98,6 +102,7 @@ func OpenTopic(ctx context.Context, client *kgo.Client, name string, s Selection
 		selected:     s,
 		decoder:      kgo.DefaultDecompressor(),
 		retryTimeout: 30 * time.Second,
+		moved:        new(atomic.Int64),
 	}
 	if err := t.fetchMetadata(ctx); err != nil {
 		return nil, err
@@ -148,9 +153,14 @@ const maxUnreached = 2
 
 // setBounds sets the first and last offsets of the ranges.
 func (t *Topic) setBounds(ctx context.Context, s Selection) error {
+	return t.awaitElection(ctx, func() error { return t.trySetBounds(ctx, s) })
+}
+
+// awaitElection asks for offsets until the leaders know them.
+func (t *Topic) awaitElection(ctx context.Context, ask func() error) error {
 	unreached := 0
 	for until := time.Now().Add(electionTimeout); ; {
-		err := t.trySetBounds(ctx, s)
+		err := ask()
 		code, hasCode := kafkaerr.Code(err)
 		if !hasCode {
 			unreached++
@@ -261,21 +271,3 @@ func explain(err error) error {
 
 // ErrNoTopic is an error of OpenTopic.
 var ErrNoTopic = errors.New("doesn't exist in this cluster (or its Describe permission is missing)")
-
-// FromStart returns the same topic with the same ends, but from the start of each log.
-func (t *Topic) FromStart() *Topic {
-	whole := Topic{
-		Name:         t.Name,
-		Ranges:       slices.Clone(t.Ranges),
-		Cleanup:      t.Cleanup,
-		client:       t.client,
-		id:           t.id,
-		leaders:      maps.Clone(t.leaders),
-		retryTimeout: t.retryTimeout,
-		decoder:      t.decoder,
-	}
-	for i, r := range whole.Ranges {
-		whole.Ranges[i].Start = r.LogStart
-	}
-	return &whole
-}

@@ -60,6 +60,7 @@ func Search(ctx context.Context, job *restore.Job, commands Commands) (*Report, 
 	if err != nil {
 		return nil, err
 	}
+	s.Topic.Ranges = job.Reach()
 	s.Topic.end(job.Topic, job.Now.UnixMilli())
 	if s.Letters != nil {
 		s.Letters.end(job.Letters, job.Now.UnixMilli())
@@ -98,6 +99,7 @@ func Search(ctx context.Context, job *restore.Job, commands Commands) (*Report, 
 // newSearch also makes the job compare the messages that have the same id under By.
 func newSearch(job *restore.Job) (s *search, err error) {
 	s = &search{job: job, stories: make(map[string]*Story), recent: make(map[*Story]int)}
+	s.Topic = newReach(job.Topic)
 	s.Identity, s.Since = job.By.Parts, idtext.Time(job.Since.UnixMilli())
 	if job.Rule != nil {
 		s.Compare = job.Rule.Compare
@@ -134,24 +136,25 @@ func newStory(id string) *Story {
 	return &Story{ID: id, Stored: []*Copy{}, Letters: []*Letter{}, Waiting: []Waiting{}, Decisions: []Decision{}, settled: make(map[ledger.Key]ledger.Outcome)}
 }
 
-// measuring extends a job's Progress, so that the first pass over each topic gives its Reach.
+// measuring extends a job's Progress, so that the first pass over its letters gives their Reach.
 func (s *search) measuring(progress func(*audit.Topic) func(*audit.Batch)) func(*audit.Topic) func(*audit.Batch) {
 	return func(t *audit.Topic) func(*audit.Batch) {
-		show, reach := progress(t), newReach(t)
-		switch {
-		case t == s.job.Topic:
-			s.Topic = cmp.Or(s.Topic, reach)
-		case s.Letters == nil:
-			s.Letters = reach
+		show := progress(t)
+		if t != s.job.Letters || s.Letters != nil {
+			return show
 		}
+		s.Letters = newReach(t)
 		return func(b *audit.Batch) {
-			reach.add(b)
+			for i := range b.Entries {
+				s.Letters.add(&b.Entries[i])
+			}
 			show(b)
 		}
 	}
 }
 
 func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) error {
+	s.Topic.add(e)
 	if !id.HasID {
 		s.WithoutID++
 	} else if s.Example == nil {
@@ -180,7 +183,11 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 		story.Unlisted++
 		return nil
 	}
-	story.Stored = append(story.Stored, one)
+	// The topic may be read in parts, the latest first.
+	i, _ := slices.BinarySearchFunc(story.Stored, one, func(a, b *Copy) int {
+		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+	})
+	story.Stored = slices.Insert(story.Stored, i, one)
 	return s.describe(ctx, &one.Message, new(e.Record()))
 }
 

@@ -7,19 +7,19 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 )
 
+type dated struct{ offset, timestamp int64 }
+
 func newReach(t *audit.Topic) *Reach {
-	return &Reach{Name: t.Name, Ranges: slices.Clone(t.Ranges), Compacted: t.Compacted(), oldest: -1, first: make(map[int32]int64)}
+	return &Reach{Name: t.Name, Ranges: slices.Clone(t.Ranges), Compacted: t.Compacted(), oldest: -1, first: make(map[int32]dated)}
 }
 
-func (r *Reach) add(b *audit.Batch) {
-	if _, isKnown := r.first[b.Partition]; !isKnown && len(b.Entries) > 0 {
-		r.first[b.Partition] = b.Entries[0].Timestamp
+func (r *Reach) add(e *audit.Entry) {
+	if first, isKnown := r.first[e.Partition]; !isKnown || e.Offset < first.offset {
+		r.first[e.Partition] = dated{e.Offset, e.Timestamp}
 	}
-	r.Messages += int64(len(b.Entries))
-	for i := range b.Entries {
-		if at := b.Entries[i].Timestamp; at >= 0 && (r.oldest < 0 || at < r.oldest) {
-			r.oldest = at
-		}
+	r.Messages++
+	if e.Timestamp >= 0 && (r.oldest < 0 || e.Timestamp < r.oldest) {
+		r.oldest = e.Timestamp
 	}
 }
 
@@ -34,9 +34,9 @@ func (r *Reach) end(t *audit.Topic, now int64) {
 		}
 		first, hasMessages := r.first[p.Partition]
 		if !hasMessages {
-			first = now
+			first.timestamp = now
 		}
-		wholeSince = max(wholeSince, first)
+		wholeSince = max(wholeSince, first.timestamp)
 	}
 	r.WholeSince = idtext.Time(wholeSince)
 }

@@ -141,5 +141,5 @@ type Reach struct {
 	Compacted  bool    `json:"compacted"`
 
 	oldest int64           // negative if there is none
-	first  map[int32]int64 // the first timestamp, by partition
+	first  map[int32]dated // the first message, by partition
 }

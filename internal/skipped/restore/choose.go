@@ -23,6 +23,7 @@ type message struct {
 	isOld     bool           // a letter from before the window, which the user has not named
 	isNamed   bool           // a letter whose id the user has named
 	isMarked  bool           // a letter whose header says that it differs from its original
+	isPlain   bool           // a letter that equals its original; see Sieve. Only its record key is set
 	isLost    bool           // a letter whose original Kafka has lost
 	sent      int64          // the earlier of a letter's own timestamp and that in the dead-letter topic
 	decided   ledger.Outcome // of the decision that covers a letter; may be empty
@@ -73,7 +74,7 @@ func (c choice) lacksOriginal() bool { return c == orphaned || c == tooOld || c 
 
 // chooser decides which letters are put back. Call expect for all letters, then stored for the
 // topic's messages, and then choose for each letter. Its memory grows only with the number of
-// letters.
+// letters that it expects. One that it does not expect counts as one without its original.
 //
 // On a compacted topic, each record key must end with the value that was sent last. So a letter
 // stays out unless it is certainly later than the stored message. It also stays out if compaction
@@ -87,6 +88,7 @@ type chooser struct {
 	byContent     bool
 	onlyConflicts bool
 	originals     *originals
+	earliestCopy  int64 // the lowest timestamp of the messages that have a letter's id under its rule
 
 	isStored    map[[2]uint64]bool
 	hasFirst    map[[2]uint64]bool // by the rule's id
@@ -108,19 +110,20 @@ type row struct {
 
 func newChooser(compacted, byContent bool) *chooser {
 	return &chooser{
-		compacted:   compacted,
-		byContent:   byContent,
-		isStored:    make(map[[2]uint64]bool),
-		hasFirst:    make(map[[2]uint64]bool),
-		hasPlace:    make(map[place]bool),
-		stayedOut:   make(map[[2]uint64]bool),
-		hasMarked:   make(map[[2]uint64]bool),
-		hasEqual:    make(map[uint64]bool),
-		hasCompared: make(map[[2]uint64]bool),
-		hasSpelling: make(map[uint64]bool),
-		sentAt:      make(map[[2]uint64]int64),
-		originals:   newOriginals(compacted, 0, nil),
-		rows:        make(map[string]*row),
+		compacted:    compacted,
+		byContent:    byContent,
+		isStored:     make(map[[2]uint64]bool),
+		hasFirst:     make(map[[2]uint64]bool),
+		hasPlace:     make(map[place]bool),
+		stayedOut:    make(map[[2]uint64]bool),
+		hasMarked:    make(map[[2]uint64]bool),
+		hasEqual:     make(map[uint64]bool),
+		hasCompared:  make(map[[2]uint64]bool),
+		hasSpelling:  make(map[uint64]bool),
+		sentAt:       make(map[[2]uint64]int64),
+		originals:    newOriginals(compacted, 0),
+		earliestCopy: math.MaxInt64,
+		rows:         make(map[string]*row),
 	}
 }
 
@@ -198,6 +201,7 @@ func (c *chooser) stored(m message) {
 	for _, id := range m.ruleIDs {
 		if _, expected := c.hasFirst[id]; expected {
 			c.hasFirst[id] = true
+			c.earliestCopy = min(c.earliestCopy, m.timestamp)
 		}
 	}
 	if _, expected := c.hasPlace[m.at]; expected {
@@ -208,9 +212,37 @@ func (c *chooser) stored(m message) {
 	}
 }
 
+// has reports whether a letter's id is stored.
+func (c *chooser) has(m message) bool { return m.isPlain || c.isStored[m.id] }
+
+// hasAll reports whether the ids of all letters are stored.
+func (c *chooser) hasAll() bool {
+	for _, isStored := range c.isStored {
+		if !isStored {
+			return false
+		}
+	}
+	return true
+}
+
+// lacksOriginals reports whether the original of a letter has not been seen.
+func (c *chooser) lacksOriginals() bool {
+	for _, isSeen := range c.hasFirst {
+		if !isSeen {
+			return true
+		}
+	}
+	for at, isSeen := range c.hasPlace {
+		if !isSeen && at.offset >= 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // choose returns what happens to the next letter.
 func (c *chooser) choose(m message) choice {
-	r, isKnown := c.rows[m.recordKey], c.isStored[m.id]
+	r, isKnown := c.rows[m.recordKey], c.has(m)
 	switch {
 	case c.isSettled(m):
 		c.leaveIfOutdated(m)
@@ -296,12 +328,8 @@ func (c *chooser) leave(m message) {
 	}
 }
 
-// needs reports whether a message of the topic matters whatever its id is: it has the record key of a letter, or shows how
-// far back its partition reaches.
-func (c *chooser) needs(partition int32, recordKey []byte) bool {
-	_, isDated := c.originals.oldest[partition]
-	return !isDated || c.rows[string(recordKey)] != nil
-}
+// needs reports whether a message of the topic matters whatever its id is, since it has the record key of a letter.
+func (c *chooser) needs(recordKey []byte) bool { return c.rows[string(recordKey)] != nil }
 
 // hasOriginal is like hasFirstCopy, but also judges a letter whose rule can't be read, by its place alone.
 func (c *chooser) hasOriginal(m message) bool {
@@ -325,5 +353,5 @@ func (c *chooser) hasFirstCopy(m message) bool {
 
 // differs reports whether the topic has no message that equals a letter, as a whole or by the rule's compare=.
 func (c *chooser) differs(m message) bool {
-	return !c.hasEqual[m.content] && !c.hasCompared[m.compared]
+	return !m.isPlain && !c.hasEqual[m.content] && !c.hasCompared[m.compared]
 }

@@ -2,10 +2,10 @@ package restore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
@@ -39,18 +39,25 @@ type Decided struct {
 // Decide puts back, dismisses or reopens the conflicts in some spans, and closes the open ones that the topic has. The job needs
 // OnlyConflicts, Inbox and ReadDecisions. If a span names no conflict, nothing is written.
 func (j *Job) Decide(ctx context.Context, spans []Span, outcome deadletter.Outcome) (done Decided, err error) {
-	j.OnlyMarked = len(spans) == 0
+	j.named = spans
 	c := j.newChooser()
-	if err := j.survey(ctx, c); err != nil && !errors.Is(err, ErrNoIDs) { // such letters can still be dismissed
+	part, err := j.lettersToDecide(ctx)
+	if err != nil {
 		return done, err
 	}
-	done, found, err := j.plan(ctx, c, spans, outcome)
+	if _, err := j.surveyLetters(ctx, part, c, func(l *Letter) bool { return l.IsOpen || isIn(spans, l.At) }); err != nil {
+		return done, err
+	}
+	if err := j.readTopic(ctx, c); err != nil {
+		return done, err
+	}
+	done, found, err := j.plan(ctx, part, c, outcome)
 	if err != nil {
 		return Decided{}, err
 	}
 	if j.Show != nil {
 		needsNone := func(one *Conflict) bool { return !one.Waits || one.Obstacle != "" }
-		if err := j.show(ctx, c, &waiting{conflicts: slices.DeleteFunc(slices.Clone(done.Named), needsNone)}); err != nil {
+		if _, err := j.show(ctx, c, &shown{conflicts: slices.DeleteFunc(slices.Clone(done.Named), needsNone)}); err != nil {
 			return done, err
 		}
 	}
@@ -83,19 +90,32 @@ func (j *Job) Decide(ctx context.Context, spans []Span, outcome deadletter.Outco
 	return done, nil
 }
 
+// lettersToDecide selects the named letters, and the marked ones, which may be open. But before a last value is put back, any
+// letter may show that it is only the retry of an outdated one.
+func (j *Job) lettersToDecide(ctx context.Context) (*audit.Topic, error) {
+	if j.keepsLastValues() && j.named != nil {
+		return j.Letters, nil
+	}
+	j.selects = func(l *Letter) bool { return l.Differs || isIn(j.named, l.At) }
+	if _, err := j.markedIn(ctx, j.allLetters); err != nil {
+		return nil, err
+	}
+	return slices.Concat(j.Index.of(j.Topic.Name).marked, j.named).of(j.allLetters), nil
+}
+
 // plan judges the named letters. found has a letter of each open conflict that the topic has.
-func (j *Job) plan(ctx context.Context, c *chooser, spans []Span, outcome deadletter.Outcome) (done Decided, found places, err error) {
-	before, w := c.clone(), newWaiting()
+func (j *Job) plan(ctx context.Context, part *audit.Topic, c *chooser, outcome deadletter.Outcome) (done Decided, found places, err error) {
+	spans := j.named
+	before, w := c.clone(), j.newWaiting()
 	named := make(map[ledger.Key]*Conflict)
 	empty := slices.Clone(spans)
-	_, err = j.eachLetter(ctx, c, func(l *Letter, m message) error {
+	_, err = j.eachLetter(ctx, part, c, func(l *Letter, m message) error {
 		w.judge(before, l, m)
 		c.leaveIfOutdated(m)
-		has := func(s Span) bool { return s.has(l.At) }
-		if !slices.ContainsFunc(spans, has) {
+		if !isIn(spans, l.At) {
 			return nil
 		}
-		empty = slices.DeleteFunc(empty, has)
+		empty = slices.DeleteFunc(empty, func(s Span) bool { return s.has(l.At) })
 		isSingle := slices.Contains(spans, Span{l.At, l.At.Offset})
 		// What a wrong id has skipped need not be a conflict. But if it was sent again, there must be a way to keep it out.
 		mayDismiss := isSingle && outcome == deadletter.Dismissed && j.hasOtherIdentity(l)
@@ -140,7 +160,7 @@ func whyNoConflict(c *chooser, l *Letter, m message) Obstacle {
 	switch {
 	case l.Differs, l.Waits, m.decided != "":
 		return ""
-	case c.isStored[m.id]:
+	case c.has(m):
 		return isRepeat
 	}
 	return isUnmarked
@@ -149,7 +169,7 @@ func whyNoConflict(c *chooser, l *Letter, m message) Obstacle {
 // obstacleOf returns what speaks against a decision about a conflict, or nothing.
 func (j *Job) obstacleOf(c *chooser, l *Letter, m message, outcome deadletter.Outcome) Obstacle {
 	switch {
-	case c.isStored[m.id]:
+	case c.has(m):
 		return isThere
 	case outcome == deadletter.Reopened && m.decided != ledger.Dismissed:
 		return notDismissed

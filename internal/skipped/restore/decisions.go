@@ -3,6 +3,8 @@ package restore
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
@@ -21,33 +23,29 @@ func (j *Job) ReadDecisions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	rule := j.Inbox
-	if rule == nil {
-		rule, err = j.ruleOfLastDecision(ctx, whole)
-	}
-	if err != nil || rule == nil {
+	marked, err := j.markedIn(ctx, whole)
+	if err != nil {
 		return err
 	}
-	j.box, err = inbox.Read(ctx, rule, whole)
+	rule := j.Inbox
+	if last := j.Index.of(j.Topic.Name); rule == nil && last.identity != "" { // a dismissal must also hold in a shell that lacks the rule
+		decided := ruleOf(last.identity, last.compare)
+		decided.Window, decided.Deliveries = j.Window, j.By.Deliveries
+		rule = j.inboxRule(*decided)
+	}
+	if rule != nil {
+		j.box, err = inbox.Read(ctx, rule, marked)
+	}
 	return err
 }
 
-// ruleOfLastDecision may return nil. A dismissal must also hold in a shell that lacks the rule.
-func (j *Job) ruleOfLastDecision(ctx context.Context, letters *audit.Topic) (rule *inbox.Rule, err error) {
-	for e, err := range letters.Entries(ctx) {
-		if err != nil {
-			return nil, err
-		}
-		d, ok := deadletter.UnwrapDecision(e.Record())
-		if !ok || d.Topic != j.Topic.Name {
-			continue
-		}
-		decided := config.KeyRule{By: "parts", Parts: d.Identity, Compare: d.Compare, Window: j.Window, Deliveries: j.By.Deliveries}
-		if decided.ID() != nil && decided.Compared() != nil {
-			rule = j.inboxRule(decided)
-		}
+// ruleOf returns the rule that a decision names, or nil if this release can't read it.
+func ruleOf(identity, compare string) *config.KeyRule {
+	r := &config.KeyRule{By: "parts", Parts: identity, Compare: compare}
+	if r.ID() == nil || r.Compared() == nil {
+		return nil
 	}
-	return rule, ctx.Err()
+	return r
 }
 
 // Follow makes the job obey the rule of its topic. By must be set.
@@ -126,7 +124,11 @@ func (j *Job) record(ctx context.Context, letters places, outcome deadletter.Out
 	}
 	lacking := make(map[home]bool)
 	written := make(map[home]bool)
-	err := j.writeDecisions(ctx, outcome, isInferred, func(l *Letter) (bool, error) {
+	var part stretches
+	for _, at := range slices.SortedFunc(maps.Keys(letters), comparePlaces) {
+		part.addPlace(at)
+	}
+	err := j.writeDecisions(ctx, part.of(j.Letters.FromStart()), outcome, isInferred, func(l *Letter) (bool, error) {
 		if !letters[l.At] {
 			return false, nil
 		}
@@ -145,7 +147,7 @@ func (j *Job) record(ctx context.Context, letters places, outcome deadletter.Out
 	}
 	if err == nil && len(lacking) > 0 {
 		// These letters were not put back themselves. They only equal one under this rule.
-		err = j.writeDecisions(ctx, outcome, outcome == deadletter.Stored, func(l *Letter) (bool, error) {
+		err = j.writeDecisions(ctx, j.Letters, outcome, outcome == deadletter.Stored, func(l *Letter) (bool, error) {
 			s, err := j.box.Of(ctx, &l.Letter, l.At, l.Time)
 			h := home{s.Key, l.At.Partition}
 			isLacking := lacking[h]
@@ -159,11 +161,11 @@ func (j *Job) record(ctx context.Context, letters places, outcome deadletter.Out
 	return j.ReadDecisions(ctx)
 }
 
-// writeDecisions reads the letters again, since they were not kept, and writes a decision about each one that is wanted.
-func (j *Job) writeDecisions(ctx context.Context, outcome deadletter.Outcome, isInferred bool, wants func(*Letter) (bool, error)) error {
+// writeDecisions reads a part of the letters again, since they were not kept, and writes a decision about each one that is wanted.
+func (j *Job) writeDecisions(ctx context.Context, part *audit.Topic, outcome deadletter.Outcome, isInferred bool, wants func(*Letter) (bool, error)) error {
 	var pending []deadletter.Message
 	size := 0
-	for e, err := range j.Letters.Entries(ctx) {
+	for e, err := range part.Entries(ctx) {
 		if err != nil {
 			return err
 		}
@@ -188,6 +190,9 @@ func (j *Job) writeDecisions(ctx context.Context, outcome deadletter.Outcome, is
 			}
 			pending, size = nil, 0
 		}
+	}
+	if err := ctx.Err(); err != nil {
+		return err
 	}
 	return j.SendDecisions(pending)
 }

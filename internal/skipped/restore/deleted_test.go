@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"math"
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/audit"
@@ -29,6 +30,10 @@ func TestOnlyRetentionAndCompactionDeleteAnOriginal(t *testing.T) {
 		letter := message{ruleIDs: [][2]uint64{{1}}, at: place{0, c.offset}, timestamp: c.sentAt}
 		chooser.expect(letter)
 		chooser.stored(message{at: place{0, c.logStart}, timestamp: oldest})
+		chooser.originals.reachesBack(0, oldest)
+		if c.logStart == 0 {
+			chooser.originals.reachesBack(0, math.MinInt64)
+		}
 		if got := job.deletionOf(chooser, &Letter{Letter: deadletter.Letter{FirstOffset: c.offset}}, letter); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}

@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"hash/maphash"
+	"slices"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -40,29 +41,39 @@ func (all *Losses) idOf(ctx context.Context, by *identity.Identity, r *identity.
 	return maphash.Bytes(seed, text), true
 }
 
-// originalOf returns what is known of a letter's original, or nil if that can't be looked for.
-func (all *Losses) originalOf(ctx context.Context, l *Letter) *namedOriginal {
+// originalOf returns what a letter says of its original. by is nil if that can't be looked for.
+func (all *Losses) originalOf(ctx context.Context, l *Letter) (none namedOriginal) {
 	by, err := identity.Of(identityOf(l.Rule))
 	// Kafka may have replaced a timestamp.
 	if l.FirstOffset < 0 || err != nil || by.Has(identity.KindTimestamp) || by.NeedsRegistry() && all.registry == nil {
-		return nil
+		return none
 	}
 	id, _ := all.idOf(ctx, by, &l.Record)
 	if id == 0 {
-		return nil
+		return none
 	}
-	at := audit.Place{Partition: l.FirstPartition, Offset: l.FirstOffset}
-	for i, o := range all.named[at] {
-		if o.id == id && o.by.String() == by.String() {
-			return &all.named[at][i]
-		}
-	}
-	all.named[at] = append(all.named[at], namedOriginal{by: by, id: id})
-	return &all.named[at][len(all.named[at])-1]
+	return namedOriginal{by: by, id: id}
+}
+
+func (o namedOriginal) isSame(other namedOriginal) bool {
+	return o.id == other.id && o.by.String() == other.by.String()
+}
+
+func placeOfOriginal(l *Letter) audit.Place {
+	return audit.Place{Partition: l.FirstPartition, Offset: l.FirstOffset}
 }
 
 // Expect registers a letter.
-func (all *Losses) Expect(ctx context.Context, l *Letter) { all.originalOf(ctx, l) }
+func (all *Losses) Expect(ctx context.Context, l *Letter) {
+	if all.isBeyondEnd(l) {
+		all.hasAny = true
+		return
+	}
+	at := placeOfOriginal(l)
+	if o := all.originalOf(ctx, l); o.by != nil && !slices.ContainsFunc(all.named[at], o.isSame) {
+		all.named[at] = append(all.named[at], o)
+	}
+}
 
 // See registers a batch of the topic. An original may be anywhere in its batch: of two Oncegates that fill a slot with the same
 // ids, each may have another order.
@@ -94,12 +105,8 @@ func (all *Losses) idsIn(ctx context.Context, by *identity.Identity, b *audit.Ba
 
 // Has reports whether Kafka has lost a letter's original.
 func (all *Losses) Has(ctx context.Context, l *Letter) bool {
-	if all.isBeyondEnd(l) {
-		all.hasAny = true
-		return true
-	}
-	o := all.originalOf(ctx, l)
-	return o != nil && o.isOther
+	isLost := func(o namedOriginal) bool { return o.isOther && o.isSame(all.originalOf(ctx, l)) }
+	return all.isBeyondEnd(l) || slices.ContainsFunc(all.named[placeOfOriginal(l)], isLost)
 }
 
 func (all *Losses) isBeyondEnd(l *Letter) bool {

@@ -11,7 +11,7 @@ import "math"
 type originals struct {
 	compacted bool
 	window    int64            // of the rule, in milliseconds
-	oldest    map[int32]int64  // by partition, the timestamp of its first message; the lowest number if it has lost none
+	oldest    map[int32]int64  // see reachesBack; the lowest number if the partition has lost none
 	letters   map[sending]bool // a message that is among these may have been put back, so it is no original
 	earliest  map[origin]int64 // the lowest timestamp of the other messages; only for letters that name no offset
 }
@@ -28,14 +28,14 @@ type origin struct {
 	partition int32
 }
 
-func newOriginals(compacted bool, window int64, wholePartitions []int32) *originals {
+func newOriginals(compacted bool, window int64) *originals {
 	o := &originals{compacted: compacted, window: window, oldest: make(map[int32]int64)}
 	o.letters, o.earliest = make(map[sending]bool), make(map[origin]int64)
-	for _, partition := range wholePartitions {
-		o.oldest[partition] = math.MinInt64
-	}
 	return o
 }
+
+// reachesBack records that all messages of a partition were read that are later than a time.
+func (o *originals) reachesBack(partition int32, time int64) { o.oldest[partition] = time }
 
 // expect registers a letter, also one that is too early to be selected.
 func (o *originals) expect(letter message) {
@@ -48,11 +48,8 @@ func (o *originals) expect(letter message) {
 	}
 }
 
-// stored registers a message of the topic. Those of a partition must come in their order.
+// stored registers a message of the topic.
 func (o *originals) stored(m message) {
-	if _, isKnown := o.oldest[m.at.partition]; !isKnown {
-		o.oldest[m.at.partition] = m.timestamp
-	}
 	for _, id := range m.ruleIDs {
 		from := origin{id, m.at.partition}
 		if earliest, expected := o.earliest[from]; expected && !o.letters[sending{m.id, m.timestamp}] {

@@ -1,12 +1,14 @@
 package restore
 
-import "testing"
+import (
+	"math"
+	"testing"
+)
 
 func TestOriginalOfALetterWithoutAnOffset(t *testing.T) {
-	o := newOriginals(false, 100, []int32{0})
-	for _, m := range []message{{at: place{0, 0}, timestamp: 990}, {at: place{1, 50}, timestamp: 800}, {at: place{1, 51}, timestamp: 5}} {
-		o.stored(m)
-	}
+	o := newOriginals(false, 100)
+	o.reachesBack(0, math.MinInt64)
+	o.reachesBack(1, 800)
 	for name, c := range map[string]struct {
 		letter message
 		want   bool
@@ -20,7 +22,8 @@ func TestOriginalOfALetterWithoutAnOffset(t *testing.T) {
 			t.Errorf("%s: %t", name, got)
 		}
 	}
-	if newOriginals(true, 100, []int32{0}).keeps(message{at: place{0, -1}, timestamp: 1000}) {
+	o.compacted = true
+	if o.keeps(message{at: place{0, -1}, timestamp: 1000}) {
 		t.Error("compaction may have removed any original")
 	}
 }

@@ -38,38 +38,69 @@ type Letter struct {
 // passed counts the messages of the dead-letter topic that a job does not judge.
 type passed struct{ foreign, unselected int }
 
-// eachLetter calls f for the topic's letters that the job selects, in their order. It tells c of those before Since.
-func (j *Job) eachLetter(ctx context.Context, c *chooser, f func(*Letter, message) error) (others passed, err error) {
-	progress := j.watch(j.Letters)
-	for b, err := range j.Letters.Batches(ctx) {
+// sent returns the earlier of a letter's own timestamp and that in the dead-letter topic.
+func (l *Letter) sent() int64 {
+	if l.Timestamp > 0 {
+		return min(l.Time, l.Timestamp)
+	}
+	return l.Time
+}
+
+func recordsOf(letters []Letter) []identity.Record {
+	all := make([]identity.Record, len(letters))
+	for i := range letters {
+		all[i] = letters[i].Record
+	}
+	return all
+}
+
+// eachBatch reads a part of one of the two topics, and shows the progress.
+func (j *Job) eachBatch(ctx context.Context, part *audit.Topic, f func(*audit.Batch) error) error {
+	progress := func(*audit.Batch) {}
+	if j.Progress != nil {
+		progress = j.Progress(part)
+	}
+	for b, err := range part.Batches(ctx) {
 		if err != nil {
-			return others, err
+			return err
 		}
 		progress(b)
+		if err := f(b); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// eachLetter calls f for the letters that the job selects in a part of Letters, in their order. It tells c of those before Since.
+func (j *Job) eachLetter(ctx context.Context, part *audit.Topic, c *chooser, f func(*Letter, message) error) (others passed, err error) {
+	err = j.eachBatch(ctx, part, func(b *audit.Batch) error {
 		letters, err := j.lettersOf(ctx, b, &others)
 		if err != nil {
-			return others, err
+			return err
 		}
-		read, err := j.readLetters(ctx, letters)
+		read, err := j.readUnlessPlain(ctx, letters)
 		if err != nil {
-			return others, err
+			return err
 		}
 		for i := range letters {
-			if !j.Since.IsZero() && letters[i].Time < j.Since.UnixMilli() {
+			if j.isEarly(&letters[i]) {
 				others.unselected++
 				c.leave(read[i])
 				c.remember(read[i])
-				continue
-			}
-			if err := f(&letters[i], read[i]); err != nil {
-				return others, err
+			} else if err := f(&letters[i], read[i]); err != nil {
+				return err
 			}
 		}
-	}
-	return others, ctx.Err()
+		return nil
+	})
+	return others, err
 }
 
-// lettersOf returns the letters in a batch that the job selects, whatever their time.
+func (j *Job) isEarly(l *Letter) bool { return !j.Since.IsZero() && l.Time < j.Since.UnixMilli() }
+
+// lettersOf returns the letters in a batch that the job selects. Those before Since stay only if they can matter to
+// later ones, beyond what rememberMarked does.
 func (j *Job) lettersOf(ctx context.Context, b *audit.Batch, others *passed) (letters []Letter, err error) {
 	for i := range b.Entries {
 		e := &b.Entries[i]
@@ -87,11 +118,9 @@ func (j *Job) lettersOf(ctx context.Context, b *audit.Batch, others *passed) (le
 			return nil, err
 		}
 		one := Letter{Letter: l, At: e.Place(), Time: e.Timestamp, ID: id}
-		if !isSelected || j.OnlyMarked && !l.Differs || j.OnlyOtherIdentity && !j.hasOtherIdentity(&one) {
+		isUseless := j.isEarly(&one) && j.OnlyConflicts && !j.keepsLastValues()
+		if !isSelected || isUseless || j.OnlyOtherIdentity && !j.hasOtherIdentity(&one) || j.selects != nil && !j.selects(&one) {
 			others.unselected++
-			if j.onUnselected != nil {
-				j.onUnselected(&one)
-			}
 			continue
 		}
 		letters = append(letters, one)
@@ -100,11 +129,28 @@ func (j *Job) lettersOf(ctx context.Context, b *audit.Batch, others *passed) (le
 	return letters, nil
 }
 
-func (j *Job) readLetters(ctx context.Context, letters []Letter) ([]message, error) {
-	all := make([]identity.Record, len(letters))
-	for i := range letters {
-		all[i] = letters[i].Record
+// readUnlessPlain is readLetters, but takes no digests of the plain repeats.
+func (j *Job) readUnlessPlain(ctx context.Context, letters []Letter) ([]message, error) {
+	if j.isPlainRepeat == nil {
+		return j.readLetters(ctx, letters)
 	}
+	read := make([]message, len(letters))
+	for i := range letters {
+		if l := &letters[i]; !j.isEarly(l) && j.isPlainRepeat(l) {
+			read[i] = message{isPlain: true, recordKey: string(l.Key)}
+			continue
+		}
+		one, err := j.readLetters(ctx, letters[i:i+1])
+		if err != nil {
+			return nil, err
+		}
+		read[i] = one[0]
+	}
+	return read, nil
+}
+
+func (j *Job) readLetters(ctx context.Context, letters []Letter) ([]message, error) {
+	all := recordsOf(letters)
 	byRule, err := j.readByRules(ctx, all)
 	if err != nil {
 		return nil, err
@@ -121,13 +167,11 @@ func (j *Job) readLetters(ctx context.Context, letters []Letter) ([]message, err
 		if ids := byRule[l.Rule]; ids != nil && ids[i].Key != (keys.Key{}) {
 			read[i].ruleIDs = [][2]uint64{ids[i].Key}
 		}
-		if j.By != nil { // the first pass makes it expected
-			l.IsLost = j.losses.Has(ctx, l)
+		if j.By != nil && !j.OnlyConflicts { // also one before Since shows that a loss is repaired
+			j.losses.Expect(ctx, l)
 		}
-		read[i].isLost, read[i].sent = l.IsLost, l.Time
-		if l.Timestamp > 0 {
-			read[i].sent = min(l.Time, l.Timestamp)
-		}
+		l.IsLost = j.By != nil && j.losses.Has(ctx, l)
+		read[i].isLost, read[i].sent = l.IsLost, l.sent()
 		read[i].at = place{l.FirstPartition, l.FirstOffset}
 		read[i].partition, read[i].isMarked, read[i].isNamed = l.Partition, l.Differs, j.By != nil && j.IDs != nil
 		read[i].isOld = j.By != nil && j.IDs == nil && l.Time < j.Now.Add(-j.Window).UnixMilli()
@@ -149,15 +193,23 @@ func (j *Job) match(ctx context.Context, r *identity.Record) (id idtext.Match, i
 	return id, id.Typed != "", err
 }
 
-// eachStored calls f for the committed messages of the topic that can matter to c, in their order.
-func (j *Job) eachStored(ctx context.Context, c *chooser, f func(*audit.Entry, message)) error {
-	progress := j.watch(j.Topic)
-	for b, err := range j.Topic.Batches(ctx) {
-		if err != nil {
-			return err
-		}
-		progress(b)
+// eachStored gives c and a study the committed messages that can matter in a part of the topic. It calls each for all of its
+// messages. The study may be nil.
+func (j *Job) eachStored(ctx context.Context, part *audit.Topic, c *chooser, s *study, each func(*audit.Entry)) error {
+	if s != nil {
+		s.twins.beginPart()
+	}
+	return j.eachBatch(ctx, part, func(b *audit.Batch) error {
 		j.losses.See(ctx, b)
+		for i := range b.Entries {
+			each(&b.Entries[i])
+			if s == nil {
+				continue
+			}
+			if err := s.twins.see(ctx, &b.Entries[i]); err != nil {
+				return err
+			}
+		}
 		entries, all, err := j.storedOf(ctx, c, b)
 		if err != nil {
 			return err
@@ -175,10 +227,13 @@ func (j *Job) eachStored(ctx context.Context, c *chooser, f func(*audit.Entry, m
 			for _, ids := range byRule {
 				m.ruleIDs = append(m.ruleIDs, ids[i].Key)
 			}
-			f(entries[i], m)
+			c.stored(m)
+			if s != nil {
+				s.seeOriginal(entries[i], m)
+			}
 		}
-	}
-	return ctx.Err()
+		return nil
+	})
 }
 
 // storedOf returns the entries of a batch that can matter to c, and their records. A conflict has the id of its original.
@@ -195,19 +250,12 @@ func (j *Job) storedOf(ctx context.Context, c *chooser, b *audit.Batch) (entries
 		if err != nil {
 			return nil, nil, err
 		}
-		if !b.Aborted && !b.Open && (isSelected || !j.OnlyConflicts || c.needs(e.Partition, e.Key)) {
+		if !b.Aborted && !b.Open && (isSelected || !j.OnlyConflicts || c.needs(e.Key)) {
 			entries = append(entries, e)
 			all = append(all, record)
 		}
 	}
 	return entries, all, nil
-}
-
-func (j *Job) watch(t *audit.Topic) func(*audit.Batch) {
-	if j.Progress == nil {
-		return func(*audit.Batch) {}
-	}
-	return j.Progress(t)
 }
 
 // noteRule adds a letter's rule to those whose ids are read. They show whether the topic has its original.

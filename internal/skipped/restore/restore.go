@@ -9,7 +9,6 @@ package restore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -38,8 +37,6 @@ type Job struct {
 	IDs *idtext.Set
 	// Since selects the letters from this time on. It may be zero.
 	Since time.Time
-	// OnlyMarked selects the letters whose header says that they differ from their original.
-	OnlyMarked bool
 	// OnlyOtherIdentity selects the letters that were skipped under another identity than By.
 	OnlyOtherIdentity bool
 	// LastValueCounts is set if the topic's rule has precaution=on. Then no letter may replace a newer value of its record
@@ -52,26 +49,38 @@ type Job struct {
 	OnRepeats func(count int)
 	// Show is called at the end for each conflict that waits for a decision. It needs OnlyConflicts, and may be nil.
 	Show func(*Conflict) error
+	// BeforeShow is called before the first call of Show. It may be nil.
+	BeforeShow func(Overview)
 	// OnChosen is called for each letter that is to be put back. It may be nil.
 	OnChosen func(*Letter) error
 	// OnTooOld is called for each letter that may be missing, but is too old to tell. It may be nil.
 	OnTooOld func(*Letter) error
 	// OnStored is called for each message that is read from the topic, also if it is not committed. It may be nil.
+	// If it is set, at least the ranges of Topic are read. Otherwise the job reads only what its letters need.
 	OnStored func(*audit.Entry, idtext.Match) error
-	// Progress is called before each pass over a topic. It returns a function that gets each batch. It may be nil.
+	// Index is that of Letters. It may be nil.
+	Index *Index
+	// Progress is called before each pass over a part of a topic. It returns a function that gets each batch. It may be nil.
 	Progress func(*audit.Topic) func(*audit.Batch)
 	// Send writes messages to the topic, in their order.
 	Send func([]deadletter.Message) error
 	// SendDecisions writes to the dead-letter topic. It is nil in a dry run.
 	SendDecisions func([]deadletter.Message) error
 
-	allLetters   *audit.Topic                 // Letters from its start, but no newer than Topic
-	onUnselected func(*Letter)                // may be nil
-	box          *inbox.Box                   // nil until decisions are read
-	putBack      places                       // the conflicts that Run has put back
-	rules        map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
-	losses       *Losses                      // nil without By
-	seen         identity.PartSet             // the parts of Rule.Compare that a message has
+	allLetters *audit.Topic                 // Letters from its start, but no newer than Topic
+	selects    func(*Letter) bool           // a further choice of letters, before they are compared; may be nil
+	named      []Span                       // by a person; nil unless Decide has some
+	box        *inbox.Box                   // nil until decisions are read
+	putBack    places                       // the conflicts that Run has put back
+	rules      map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
+	losses     *Losses                      // nil without By
+	seen       identity.PartSet             // the parts of Rule.Compare that a message has
+
+	// The survey sets these.
+	need          need
+	reach         *audit.Topic       // what was read of Topic
+	study         *study             // may be nil
+	isPlainRepeat func(*Letter) bool // see message.isPlain; may be nil
 }
 
 // sendBytes is about how much is written at once.
@@ -91,7 +100,7 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		}
 	}
 	var done, current Result
-	before, w := c.clone(), newWaiting()
+	before, w := c.clone(), j.newWaiting()
 	j.putBack = make(places)
 	var pending []deadletter.Message
 	size := 0
@@ -105,7 +114,7 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		return nil
 	}
 	hasLetter := make(map[string]bool)
-	others, err := j.eachLetter(ctx, c, func(l *Letter, m message) error {
+	others, err := j.eachLetter(ctx, j.Letters, c, func(l *Letter, m message) error {
 		hasLetter[l.ID.Typed] = true
 		if j.OnlyConflicts {
 			w.note(j, before, l, m)
@@ -158,9 +167,8 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		done.Unseen, err = j.UnseenParts()
 	}
 	if err == nil {
-		err = j.show(ctx, before, w)
-		done.Shown, done.Closable = len(w.conflicts), len(w.found)
-		done.Apart = j.partsApart(ctx, w.repeats)
+		done.Apart, err = j.show(ctx, before, w.shown)
+		done.Shown, done.Unshown, done.Closable = len(w.conflicts), len(w.isListed)-len(w.conflicts), len(w.found)
 	}
 	if j.IDs != nil {
 		done.NoLetter = slices.DeleteFunc(slices.Clone(j.IDs.Typed), func(id string) bool { return hasLetter[id] })
@@ -187,21 +195,15 @@ func (j *Job) newChooser() *chooser {
 		j.losses = NewLosses(j.Topic, j.By.Registry)
 	}
 	c.onlyConflicts = j.OnlyConflicts
-	var whole []int32
-	for _, r := range j.Topic.Ranges {
-		// A caller skips only what is too early to matter. With IDs, Review reads that too.
-		if r.LogStart == 0 || r.Start > r.LogStart && j.IDs == nil {
-			whole = append(whole, r.Partition)
-		}
-	}
-	c.originals = newOriginals(j.Topic.Compacted(), j.Window.Milliseconds(), whole)
+	c.originals = newOriginals(j.Topic.Compacted(), j.Window.Milliseconds())
+	j.need, j.study, j.isPlainRepeat = newNeed(), nil, nil
 	return c
 }
 
 // warnOfRepeats calls OnRepeats if c would put back repeats.
 func (j *Job) warnOfRepeats(ctx context.Context, c *chooser) error {
 	count := 0
-	_, err := j.eachLetter(ctx, c, func(l *Letter, m message) error {
+	_, err := j.eachLetter(ctx, j.Letters, c, func(l *Letter, m message) error {
 		isRepeat := !l.Differs // without the rule or the original, only the letter knows
 		if m.isComparable() {
 			isRepeat = c.hasCompared[m.compared] || isRepeat && j.isExpired(l)
@@ -216,37 +218,6 @@ func (j *Job) warnOfRepeats(ctx context.Context, c *chooser) error {
 	}
 	return err
 }
-
-// survey tells c which of the letters' ids and record keys the topic has.
-func (j *Job) survey(ctx context.Context, c *chooser) error {
-	letters, withID := 0, 0
-	_, err := j.eachLetter(ctx, c, func(l *Letter, m message) error {
-		if !j.hasPartition(l) {
-			return nil
-		}
-		c.expect(m)
-		letters++
-		if m.hasID() {
-			withID++
-		}
-		return nil
-	})
-	switch {
-	case err != nil, letters == 0:
-		return err
-	case withID == 0:
-		return ErrNoIDs
-	}
-	return j.readTopic(ctx, c)
-}
-
-// readTopic tells c what the topic has.
-func (j *Job) readTopic(ctx context.Context, c *chooser) error {
-	return j.eachStored(ctx, c, func(_ *audit.Entry, m message) { c.stored(m) })
-}
-
-// ErrNoIDs means that the identity fits none of the letters. Nothing is put back then.
-var ErrNoIDs = errors.New("none of the dead letters has such an id")
 
 // hasPartition reports whether the topic has a letter's partition.
 func (j *Job) hasPartition(l *Letter) bool {

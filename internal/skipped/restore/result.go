@@ -29,6 +29,7 @@ type Result struct {
 	Deleted    int64 // Kafka has deleted them from the dead-letter topic; they may have belonged to any topic
 
 	Shown    int      // the conflicts that Show has got
+	Unshown  int      // the further ones that need a decision; see maxShown
 	Closable int      // the open conflicts that the topic had already
 	Apart    []string // if Show has got any: the parts that tell some repeats from their originals
 

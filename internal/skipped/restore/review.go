@@ -1,6 +1,11 @@
 package restore
 
-import "context"
+import (
+	"context"
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/audit"
+)
 
 // Verdict says what a letter is, beside the messages of its topic.
 type Verdict uint8
@@ -18,53 +23,46 @@ const (
 )
 
 // Review judges the letters as Run does with OnlyConflicts, and writes nothing. It calls each for the letters that the job
-// selects, after all calls of OnStored. If one of the job's IDs has a letter, it reads the topic from its start, since an
-// original or a message that was put back may be anywhere. Letters may be nil.
+// selects, after all calls of OnStored. Letters may be nil.
 func (j *Job) Review(ctx context.Context, each func(*Letter, Verdict) error) error {
-	c := j.newChooser()
-	first, last := make(map[int32]int64), make(map[int32]int64) // the offsets of the letters, by partition
-	if j.Letters != nil {
-		_, err := j.eachLetter(ctx, c, func(l *Letter, m message) error {
-			c.expect(m)
-			if _, isKnown := first[l.At.Partition]; !isKnown {
-				first[l.At.Partition] = l.At.Offset
-			}
-			last[l.At.Partition] = l.At.Offset
-			return nil
-		})
-		if err != nil {
+	return j.review(ctx, j.Letters, each)
+}
+
+// ReviewSome is Review for some letters. It takes them in portions, so that its memory does not grow with their number.
+func (j *Job) ReviewSome(ctx context.Context, letters []audit.Place, each func(*Letter, Verdict) error) error {
+	for portion := range slices.Chunk(slices.SortedFunc(slices.Values(letters), comparePlaces), 2*maxExpected) {
+		var part stretches
+		for _, at := range portion {
+			part.addPlace(at)
+		}
+		j.selects = func(l *Letter) bool { return hasPlace(portion, l.At) }
+		if err := j.review(ctx, part.of(j.Letters), each); err != nil {
 			return err
 		}
 	}
-	if len(first) == 0 {
+	return nil
+}
+
+func (j *Job) review(ctx context.Context, part *audit.Topic, each func(*Letter, Verdict) error) error {
+	c := j.newChooser()
+	if part == nil {
 		return j.readTopic(ctx, c)
 	}
-	if j.IDs != nil {
-		for i, r := range j.Topic.Ranges {
-			j.Topic.Ranges[i].Start = r.LogStart
-		}
+	got, err := j.surveyLetters(ctx, part, c, func(*Letter) bool { return true })
+	if err != nil {
+		return err
 	}
 	if err := j.readTopic(ctx, c); err != nil {
 		return err
 	}
-
 	// The letters were not kept, to save memory. Only the offsets around them are read again.
-	whole := j.Letters.Ranges
-	defer func() { j.Letters.Ranges = whole }()
-	j.Letters.Ranges = nil
-	for _, r := range whole {
-		if start, hasLetters := first[r.Partition]; hasLetters {
-			r.Start, r.End = start, last[r.Partition]+1
-			j.Letters.Ranges = append(j.Letters.Ranges, r)
-		}
-	}
-	before, w := c.clone(), newWaiting()
-	_, err := j.eachLetter(ctx, c, func(l *Letter, m message) error {
+	before, w := c.clone(), j.newWaiting()
+	_, err = j.eachLetter(ctx, got.letters.of(j.allLetters), c, func(l *Letter, m message) error {
 		l.Original = j.deletionOf(c, l, m)
 		w.note(j, before, l, m)
 		m.decided = "" // a verdict tells only what the topic has
 		switch {
-		case before.isStored[m.id]:
+		case before.has(m):
 			return each(l, Stored)
 		case !j.hasPartition(l):
 			return each(l, Unknown)
@@ -74,7 +72,8 @@ func (j *Job) Review(ctx context.Context, each func(*Letter, Verdict) error) err
 	if err != nil {
 		return err
 	}
-	return j.show(ctx, before, w)
+	_, err = j.show(ctx, before, w.shown)
+	return err
 }
 
 // verdictOf returns the verdict on a letter that equals no message of the topic.

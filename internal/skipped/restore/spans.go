@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 
 	"github.com/oncegate/oncegate/internal/audit"
@@ -19,6 +20,10 @@ type Span struct {
 
 func (s Span) has(at audit.Place) bool {
 	return at.Partition == s.Partition && s.Offset <= at.Offset && at.Offset <= s.Last
+}
+
+func isIn(spans []Span, at audit.Place) bool {
+	return slices.ContainsFunc(spans, func(s Span) bool { return s.has(at) })
 }
 
 func (s Span) String() string {

@@ -69,7 +69,10 @@ func (s *twinSearch) seeLetter(ctx context.Context, l *Letter, m message) error 
 	return err
 }
 
-// see takes the topic's messages in their order. One in an open transaction counts, since it may still be committed.
+// beginPart is called before each part of the topic. It may lie before those that were read so far.
+func (s *twinSearch) beginPart() { clear(s.reached) }
+
+// see takes the messages of a part in their order. One in an open transaction counts, since it may still be committed.
 func (s *twinSearch) see(ctx context.Context, e *audit.Entry) error {
 	// Producers set the timestamps. So whatever follows a later message is later too, and one without a timestamp may be.
 	at := max(s.reached[e.Partition], e.Timestamp)

@@ -1,15 +1,11 @@
 package restore
 
 import (
-	"context"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
-	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
@@ -26,7 +22,8 @@ type Conflict struct {
 	Later       Evidence
 	Obstacle    Obstacle // may be empty
 
-	read message
+	read     message
+	isSample bool // it is only a repeat; see shown
 }
 
 // Advice returns the evidence, and the command for each decision. These begin with restore.
@@ -48,15 +45,57 @@ func (c *Conflict) Advice(restore string) string {
 	return b.String()
 }
 
-// maxRepeats is how many of the last repeats are compared with their originals as a whole.
-const maxRepeats = 200
+// Limits of what is kept for Show.
+const (
+	maxShown       = 1000 // conflicts, unless the user has named them
+	maxShownBytes  = 16 << 20
+	maxRepeats     = 200
+	maxRepeatBytes = 4 << 20
+)
 
-// waiting collects the conflicts for Job.Show.
-type waiting struct {
+// shown has the letters that Job.Show needs.
+type shown struct {
 	conflicts []*Conflict
-	isListed  map[ledger.Key]bool
-	found     map[ledger.Key]audit.Place // the open ones that the topic has
-	repeats   []*Conflict                // only their originals are looked for
+	isListed  map[ledger.Key]bool // also those beyond the limits
+	repeats   []*Conflict         // the last ones. They are compared with their originals as a whole
+
+	isLimited                  bool
+	conflictBytes, repeatBytes int
+}
+
+func (j *Job) newShown() *shown {
+	return &shown{isListed: make(map[ledger.Key]bool), isLimited: j.IDs == nil && j.named == nil}
+}
+
+// addConflict returns nil unless the letter is its conflict's first, and is shown.
+func (s *shown) addConflict(l *Letter, m message) *Conflict {
+	if s.isListed[l.Standing.Key] {
+		return nil
+	}
+	s.isListed[l.Standing.Key] = true
+	if s.isLimited && (len(s.conflicts) == maxShown || s.conflictBytes > maxShownBytes) {
+		return nil
+	}
+	s.conflictBytes += l.Record.Bytes()
+	s.conflicts = append(s.conflicts, newConflict(l, m))
+	return s.conflicts[len(s.conflicts)-1]
+}
+
+func (s *shown) addRepeat(l *Letter, m message) {
+	for len(s.repeats) == maxRepeats || s.repeatBytes > maxRepeatBytes {
+		s.repeatBytes -= s.repeats[0].Record.Bytes()
+		s.repeats[0], s.repeats = nil, s.repeats[1:]
+	}
+	one := newConflict(l, m)
+	one.isSample = true
+	s.repeatBytes += l.Record.Bytes()
+	s.repeats = append(s.repeats, one)
+}
+
+// waiting collects the conflicts that need a decision, or are only to be closed.
+type waiting struct {
+	*shown
+	found map[ledger.Key]audit.Place // the open ones that the topic has
 }
 
 func newConflict(l *Letter, m message) *Conflict {
@@ -65,15 +104,13 @@ func newConflict(l *Letter, m message) *Conflict {
 	return c
 }
 
-func newWaiting() *waiting {
-	return &waiting{isListed: make(map[ledger.Key]bool), found: make(map[ledger.Key]audit.Place)}
-}
+func (j *Job) newWaiting() *waiting { return &waiting{j.newShown(), make(map[ledger.Key]audit.Place)} }
 
 // judge sets a letter's IsSettled and Waits. c must have seen the topic, and chosen nothing.
 func (w *waiting) judge(c *chooser, l *Letter, m message) {
 	l.IsSettled = c.isSettled(m)
-	l.Waits = !c.isStored[m.id] && !l.IsSettled && (l.IsOpen || m.isComparable() && c.hasOriginal(m))
-	if l.IsOpen && c.isStored[m.id] {
+	l.Waits = !c.has(m) && !l.IsSettled && (l.IsOpen || m.isComparable() && c.hasOriginal(m))
+	if l.IsOpen && c.has(m) {
 		w.found[l.Standing.Key] = l.At
 	}
 }
@@ -83,107 +120,13 @@ func (w *waiting) note(j *Job, c *chooser, l *Letter, m message) {
 	w.judge(c, l, m)
 	c.leaveIfOutdated(m)
 	switch {
-	case j.Show == nil:
-	case l.Waits && !w.isListed[l.Standing.Key]:
-		w.isListed[l.Standing.Key] = true
-		one := newConflict(l, m)
-		one.HasOriginal = c.hasOriginal(m)
-		one.Obstacle = j.obstacleOf(c, l, m, deadletter.Stored)
-		w.conflicts = append(w.conflicts, one)
-	case c.isStored[m.id] && !l.Differs && m.decided == "":
-		w.repeats = append(w.repeats[max(0, len(w.repeats)+1-maxRepeats):], newConflict(l, m))
-	}
-}
-
-// show reads the topic once more for originals and evidence, and passes each conflict to Show.
-func (j *Job) show(ctx context.Context, c *chooser, w *waiting) error {
-	if len(w.conflicts) == 0 {
-		return nil
-	}
-	if err := j.rememberEarlier(ctx, c); err != nil {
-		return err
-	}
-	for _, one := range w.conflicts {
-		one.Later = Evidence{First: []Twin{}, since: c.firstSent(one.read)}
-	}
-	twins, err := j.newTwinSearch(w.conflicts)
-	if err != nil {
-		return err
-	}
-	if err := j.searchLetters(ctx, twins); err != nil {
-		return err
-	}
-	byID := make(map[[2]uint64][]*Conflict)
-	for _, one := range slices.Concat(w.conflicts, w.repeats) {
-		if one.read.isComparable() && c.hasOriginal(one.read) {
-			byID[one.read.ruleIDs[0]] = append(byID[one.read.ruleIDs[0]], one)
+	case j.Show == nil, m.isPlain:
+	case l.Waits:
+		if one := w.addConflict(l, m); one != nil {
+			one.HasOriginal = c.hasOriginal(m)
+			one.Obstacle = j.obstacleOf(c, l, m, deadletter.Stored)
 		}
+	case c.has(m) && !l.Differs && m.decided == "":
+		w.addRepeat(l, m)
 	}
-	again := *j
-	again.OnStored = func(e *audit.Entry, _ idtext.Match) error { return twins.see(ctx, e) }
-	err = again.eachStored(ctx, c, func(e *audit.Entry, m message) {
-		if !m.isComparable() {
-			return
-		}
-		for _, one := range byID[m.ruleIDs[0]] {
-			if one.Stored == nil || one.read.at == m.at {
-				one.Stored, one.StoredAt = new(e.Record()).Clone(), e.Place()
-				one.Stored.Timestamp = e.Timestamp
-			}
-		}
-	})
-	if err != nil {
-		return err
-	}
-	twins.finish(c.originals.oldest)
-	for _, one := range w.conflicts {
-		if err := j.Show(one); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// rememberEarlier tells c of the letters before Since. A selected conflict may be only the last retry of one of them.
-func (j *Job) rememberEarlier(ctx context.Context, c *chooser) (err error) {
-	if j.Since.IsZero() {
-		return nil
-	}
-	whole := *j
-	whole.OnlyMarked = true
-	whole.Letters = j.allLetters
-	_, err = whole.eachLetter(ctx, c, func(*Letter, message) error { return nil })
-	return err
-}
-
-// searchLetters gives a search all letters since its first conflict, and the marked ones before, whatever the job selects. Any
-// repeat among them can show that the log has gone back.
-func (j *Job) searchLetters(ctx context.Context, twins *twinSearch) (err error) {
-	whole := *j
-	whole.IDs, whole.Since, whole.OnlyMarked = nil, time.Time{}, true
-	whole.onUnselected = func(l *Letter) {
-		const maxPlaces = 100_000 // limits the memory; an offset beyond the end of the log needs none
-		if l.Time >= twins.earliest && (len(j.losses.named) < maxPlaces || j.losses.isBeyondEnd(l)) {
-			j.losses.Has(ctx, l)
-		}
-	}
-	whole.Letters = j.allLetters
-	_, err = whole.eachLetter(ctx, nil, func(l *Letter, m message) error { return twins.seeLetter(ctx, l, m) })
-	return err
-}
-
-// partsApart returns the parts that tell some repeats from their originals. If the rule has a wrong id, the right one is
-// among them.
-func (j *Job) partsApart(ctx context.Context, repeats []*Conflict) (parts []string) {
-	for _, one := range repeats {
-		if one.Stored == nil {
-			continue
-		}
-		reader := identity.Reader{Registry: j.Rule.Registry, Topic: j.Topic.Name}
-		original, _ := fields.OutlineOf(ctx, &reader, one.Stored) // after an error, no field is named
-		repeat, _ := fields.OutlineOf(ctx, &reader, &one.Record)
-		parts = append(parts, original.Apart(repeat)...)
-	}
-	slices.Sort(parts)
-	return slices.Compact(parts)
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/printable"
 	"github.com/oncegate/oncegate/internal/skipped/find"
@@ -22,7 +23,7 @@ const findUsage = `oncegate find tells what happened to the messages with an id.
 It shows each stored copy and each dead letter, and how far back it could see. A dead letter
 is a repeat or a conflict. For a conflict that the topic lacks, it shows later messages with
 equal compared parts, and the commands to put it back or dismiss it. It lists each decision.
-If an id has a dead letter, the whole topic is read, also with --since.
+If an id has a dead letter, the topic is read from a window before it, also with --since.
 
 --id also takes a pasted column, with one id on each line. If an id is not found, it names
 similar ones, such as the same UUID in the other letter case.
@@ -57,7 +58,10 @@ func Find(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "oncegate find: %v\n'oncegate find -h' lists the flags\n", err)
 		return findFailed
 	}
+	ctx, stop := setup.WithinMemory(ctx, setup.ToolMemory())
+	defer stop()
 	report, err := f.find(ctx, stderr)
+	err = setup.WithCause(ctx, err)
 	if err == nil {
 		err = f.print(stdout, report)
 	}
@@ -153,16 +157,13 @@ func (f *findFlags) find(ctx context.Context, stderr io.Writer) (*find.Report, e
 	if err != nil {
 		return nil, err
 	}
+	bar := &passes{out: stderr}
+	defer bar.end()
+	job.Progress = bar.begin
 	if job.Letters != nil {
 		if err := job.ReadDecisions(ctx); err != nil {
 			return nil, err
 		}
-	}
-	p := newProgress(stderr, 0)
-	defer p.end()
-	job.Progress = func(t *audit.Topic) func(*audit.Batch) {
-		p = newProgress(stderr, t.Total())
-		return p.read
 	}
 	report, err := find.Search(ctx, job, find.Commands{Restore: string(f.restoreCommand()), Conflicts: f.conflictsCommand, Lost: f.lostCommand})
 	if err == nil && lettersErr != nil {

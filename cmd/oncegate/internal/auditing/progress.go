@@ -8,12 +8,14 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/printable"
 )
 
 // progress shows how much has been read. On a terminal it draws a bar. Elsewhere it prints a line
 // every few seconds.
 type progress struct {
 	out      io.Writer
+	name     string // stands before the figures; may be empty
 	terminal bool
 	every    time.Duration
 	started  time.Time
@@ -55,7 +57,7 @@ func (p *progress) read(b *audit.Batch) {
 func (p *progress) show(now time.Time) {
 	spent := now.Sub(p.started)
 	share := float64(min(p.done, p.total)) / float64(max(p.total, 1))
-	text := fmt.Sprintf("%3.0f%%  %d of %d offsets, %.0f a second", 100*share, p.done, p.total, float64(p.done)/spent.Seconds())
+	text := fmt.Sprintf("%3.0f%%  %s%d of %d offsets, %.0f a second", 100*share, p.name, min(p.done, p.total), p.total, float64(p.done)/spent.Seconds())
 	if share > 0 {
 		left := time.Duration(float64(spent) * (1 - share) / share)
 		text += fmt.Sprintf(", %v to go", left.Round(time.Second))
@@ -67,6 +69,45 @@ func (p *progress) show(now time.Time) {
 	const width = 30
 	full := int(share * width)
 	fmt.Fprintf(p.out, "\r[%s%s] %s\x1b[K", strings.Repeat("#", full), strings.Repeat(".", width-full), text)
+}
+
+// passes shows the progress of a command that reads several parts of topics, one after the other.
+type passes struct {
+	out  io.Writer
+	last *progress // may be nil
+}
+
+// begin is a restore.Job's Progress.
+func (all *passes) begin(t *audit.Topic) func(*audit.Batch) {
+	p := newProgress(all.out, t.Total())
+	p.name = printable.Text(t.Name) + ": "
+	if all.last != nil { // many short passes take long, too
+		p.shown = all.last.shown
+	} else if p.terminal {
+		p.shown = time.Time{}
+	}
+	all.last = p
+	return p.read
+}
+
+// end removes the bar.
+func (all *passes) end() {
+	if all.last != nil {
+		all.last.end()
+	}
+}
+
+// clearing returns a writer that removes the bar before each text.
+func (all *passes) clearing(out io.Writer) io.Writer { return clearingWriter{all, out} }
+
+type clearingWriter struct {
+	passes *passes
+	out    io.Writer
+}
+
+func (w clearingWriter) Write(text []byte) (int, error) {
+	w.passes.end()
+	return w.out.Write(text)
 }
 
 // comparing shows that everything has been read.

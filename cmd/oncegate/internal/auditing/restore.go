@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/skipped/restore"
@@ -66,8 +67,10 @@ type restoreFlags struct {
 	letters                      []restore.Span
 	dismiss, reopen, closeStored bool
 
-	repeats int      // of which warnOfRepeats has warned
-	chosen  []string // the first letters that a dry run of --by would put back
+	bar      *passes
+	overview restore.Overview // of a dry run with many conflicts
+	repeats  int              // of which warnOfRepeats has warned
+	chosen   []string         // the first letters that a dry run of --by would put back
 }
 
 // Restore puts messages from a dead-letter topic back.
@@ -80,7 +83,12 @@ func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "oncegate restore: %v\n'oncegate restore -h' lists the flags\n", err)
 		return restoreFailed
 	}
-	isUnsure, err := f.run(ctx, stdout, stderr)
+	ctx, stop := setup.WithinMemory(ctx, setup.ToolMemory())
+	defer stop()
+	f.bar = &passes{out: stderr}
+	isUnsure, err := f.run(ctx, f.bar.clearing(stdout), f.bar.clearing(stderr))
+	f.bar.end()
+	err = setup.WithCause(ctx, err)
 	switch {
 	case err != nil:
 		fmt.Fprintf(stderr, "oncegate restore: %v\n", err)
@@ -188,6 +196,7 @@ func (f *restoreFlags) restore(ctx context.Context, s *restoreSession, stdout, s
 	case !f.dryRun:
 		job.Send, err = s.sender(ctx, f.topic)
 	case f.conflicts:
+		job.BeforeShow = func(o restore.Overview) { f.printOverview(stdout, o) }
 		job.Show = func(c *restore.Conflict) error { return f.printConflict(ctx, &s.printer, c) }
 	case f.by != nil:
 		err = f.listLetters(ctx, s, stdout)

@@ -43,9 +43,41 @@ func (f *restoreFlags) conflictsAdvice() string {
 	return "set IDEMPOTENCY_KEYS to the rule, with compare= and the parts that must be equal, and " + advice
 }
 
+// many is from how many conflicts on the rule is in doubt. A sender's slip makes fewer.
+const many = 5
+
+// printOverview begins the dry run of --conflicts, if there are many.
+func (f *restoreFlags) printOverview(stdout io.Writer, o restore.Overview) {
+	if o.Waiting < many || len(o.Parts) == 0 {
+		return
+	}
+	f.overview = o
+	fmt.Fprintf(stdout, "%d conflicts need a decision. ", o.Waiting)
+	f.adviseOnCompare(stdout)
+	fmt.Fprintln(stdout)
+}
+
+// adviseOnCompare stands before and after the list, which may be too long to scroll through.
+func (f *restoreFlags) adviseOnCompare(stdout io.Writer) {
+	if len(f.overview.Parts) == 0 {
+		return
+	}
+	fmt.Fprintf(stdout, "Of %d that were compared with their originals,\n", f.overview.Compared)
+	for _, part := range f.overview.Parts {
+		fmt.Fprintf(stdout, "  %d differ in %s\n", part.Count, printable.Text(part.Name))
+	}
+	fmt.Fprintf(stdout, "If a true repeat can differ in such a part, as in a time, remove it from compare=, in all Oncegates and in this shell. "+
+		"Then this closes the repeats, and stores no message:\n  %s --close-stored\n", f.restoreCommand())
+}
+
 // adviseOnConflicts ends the dry run of --conflicts.
 func (f *restoreFlags) adviseOnConflicts(stdout io.Writer, r restore.Result) {
-	const many = 5 // a sender's slip makes fewer
+	if r.Unshown > 0 {
+		fmt.Fprintf(stdout, "%d further conflicts are not shown. They follow once these are decided, and --id or --since chooses others.\n", r.Unshown)
+	}
+	if r.Shown >= many {
+		f.adviseOnCompare(stdout)
+	}
 	if r.Closable > 0 && !f.rule.DropConflicts {
 		fmt.Fprintf(stdout, "The topic has %d of the open conflicts already. This closes them, and stores no message:\n  %s --close-stored\n", r.Closable, f.restoreCommand())
 	}

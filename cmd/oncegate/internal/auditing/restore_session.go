@@ -45,7 +45,7 @@ func (s *restoreSession) open(ctx context.Context, f *restoreFlags, stdout, stde
 	if err != nil {
 		return err
 	}
-	s.job.Send = sendNothing
+	s.job.Send, s.job.Progress = sendNothing, f.bar.begin
 	client, err := connect(ctx, s.up)
 	if err != nil {
 		return err

@@ -29,14 +29,15 @@ type Report struct {
 	// OpenConflicts is the sum of all rules. It is nil if those of a rule could not be counted.
 	OpenConflicts *int `json:"open_conflicts"`
 
-	hasGoneBack bool     // a log has, within the last day
-	missing     []Fault  // the warnings about skipped messages that their topic lacks
-	unread      []string // the dead-letter topics that could not be read
+	hasGoneBack   bool     // a log has, within the last day
+	hasUncompared bool     // a strict check could not compare all unmarked letters
+	missing       []Fault  // the warnings about skipped messages that their topic lacks
+	unread        []string // the dead-letter topics that could not be read
 }
 
 // MayLackMessages reports whether skipped messages may be missing, or the check could not tell.
 func (r *Report) MayLackMessages() bool {
-	return len(r.missing)+len(r.unread) > 0 || r.hasGoneBack || r.OpenConflicts == nil
+	return len(r.missing)+len(r.unread) > 0 || r.hasGoneBack || r.hasUncompared || r.OpenConflicts == nil
 }
 
 // RuleReport is what a rule finds in the cluster.

@@ -1,0 +1,198 @@
+package check
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/skipped/restore"
+)
+
+// This file compares the recent dead letters with their topic. The proxy marks nearly each conflict, but not one whose original
+// it could not read, and it warns of that only while it runs. So a strict check compares all unmarked letters. Any other does
+// so only for a small topic, since that would slow down each check of a healthy setup.
+
+// minRecent is how long a conflict counts as recent, unless its rule's window is longer. The warning has to end, since a
+// user may decide to leave a conflict out.
+const minRecent = 24 * time.Hour
+
+func recentSince(rule *config.KeyRule, now time.Time) time.Time {
+	return now.Add(-max(minRecent, rule.IDWindow()))
+}
+
+// recent describes the recent dead letters of one topic.
+type recent struct {
+	since            time.Time
+	earliest         int64           // of their timestamps
+	originals        map[int32]int64 // the lowest offset that they name, by partition
+	marked, unmarked int
+	markedAt         []audit.Place  // of the first smallTopic
+	repeats          sampledRepeats // of the unmarked ones
+
+	job   *restore.Job   // nil until it is needed
+	sieve *restore.Sieve // nil until there is an unmarked one
+	err   error          // why the sieve lacks some
+}
+
+// addRecent counts a letter if it is recent. It reports whether it is a recent one that is not marked.
+func (r *recent) addRecent(l *restore.Letter) (isUnmarked bool) {
+	if l.Time < r.since.UnixMilli() {
+		return false
+	}
+	if r.originals == nil {
+		r.earliest, r.originals = l.Time, make(map[int32]int64)
+	}
+	r.earliest = min(r.earliest, l.Time, l.Timestamp) // a message that is put back keeps its own timestamp
+	if lowest, isKnown := r.originals[l.FirstPartition]; l.FirstOffset >= 0 && (!isKnown || l.FirstOffset < lowest) {
+		r.originals[l.FirstPartition] = l.FirstOffset
+	}
+	if !l.Differs {
+		r.unmarked++
+		r.repeats.add(&l.Letter)
+		return true
+	}
+	r.marked++
+	if r.marked <= smallTopic {
+		r.markedAt = append(r.markedAt, l.At)
+	}
+	return false
+}
+
+// conflictsJob returns the job that compares a topic's recent letters.
+func (c *checker) conflictsJob(ctx context.Context, s *skipped) (*restore.Job, error) {
+	if s.job != nil {
+		return s.job, nil
+	}
+	job, err := c.openJob(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	job.By.Compare = cmp.Or(s.rule.Compare, "content")
+	job.Since, job.Rule, job.OnlyConflicts = s.since, job.By, true
+	s.job = job
+	return job, nil
+}
+
+func (c *checker) addToSieve(ctx context.Context, s *skipped, letters []restore.Letter) {
+	if s.err == nil && !c.plan.ReadsAll && s.unmarked > smallTopic {
+		s.err, s.sieve = errTooMany, nil
+	}
+	if s.err != nil {
+		return
+	}
+	job, err := c.conflictsJob(ctx, s)
+	if err != nil {
+		s.err = err
+		return
+	}
+	if s.sieve == nil {
+		s.sieve = restore.NewSieve(job)
+	}
+	s.err = s.sieve.Add(ctx, letters)
+}
+
+// siftIfFull empties the sieves of a strict check once they hold a portion together.
+func (c *checker) siftIfFull(ctx context.Context, h *history) {
+	var sieving []*skipped
+	waiting := 0
+	for _, s := range h.topics {
+		if c.plan.ReadsAll && s != nil && s.sieve != nil && s.err == nil {
+			sieving = append(sieving, s)
+			waiting += s.sieve.Waiting()
+		}
+	}
+	for i := 0; i < len(sieving) && waiting >= restore.Portion; i++ {
+		sieving[i].err = sieving[i].sieve.Sift(ctx)
+	}
+}
+
+// absent has the recent letters that the topic lacks.
+type absent struct {
+	missing, uncompared []string // the places of conflicts, with and without an original
+	lost                int      // Kafka has lost their originals
+	lostSince           time.Time
+}
+
+// compareRecent compares the letters that are worth it. hasLost says that Kafka has lost the original of one. The errors are
+// those for the marked letters, and for the others.
+func (c *checker) compareRecent(ctx context.Context, s *skipped, isCounted, hasLost bool) (a absent, markedErr, unmarkedErr error) {
+	job, err := c.conflictsJob(ctx, s)
+	if err != nil {
+		return a, err, err
+	}
+	comparesAll := c.plan.ReadsAll || hasLost
+	if !comparesAll {
+		if comparesAll, err = s.isSmall(ctx, job); err != nil {
+			return a, err, err
+		}
+	}
+	var letters []audit.Place
+	switch {
+	case s.unmarked == 0:
+	case !comparesAll:
+		c.Note(fmt.Sprintf("recent dead letters that Oncegate took for true repeats, and that were not compared with %s, since that takes long: %d", s.topic, s.unmarked),
+			"a conflict may be among them if compare= has changed lately; --strict compares all")
+		if s.marked == 0 || isCounted {
+			return a, nil, nil
+		}
+	case s.err != nil:
+		unmarkedErr = s.err
+	default:
+		unmarkedErr = s.sieve.Sift(ctx)
+		letters = s.sieve.Left
+	}
+	// Without the decisions, an unmarked conflict that was dismissed counts as missing. That ends when it is no longer recent.
+	markedErr = s.readDecisions(ctx, job)
+	if s.marked > smallTopic {
+		markedErr = errTooMany
+	}
+	if markedErr == nil {
+		letters = slices.Concat(letters, s.markedAt)
+	}
+	err = job.ReviewSome(ctx, letters, func(l *restore.Letter, v restore.Verdict) error {
+		a.add(l, v, isCounted)
+		return nil
+	})
+	return a, cmp.Or(markedErr, err), cmp.Or(unmarkedErr, err)
+}
+
+// isSmall reports whether all recent letters can be compared at once.
+func (s *skipped) isSmall(ctx context.Context, job *restore.Job) (bool, error) {
+	if s.marked+s.unmarked > smallTopic {
+		return false, nil
+	}
+	if job.Topic.Total() <= smallTopic {
+		return true, nil
+	}
+	part, err := job.Topic.Since(ctx, s.earliest-job.Window.Milliseconds())
+	if err != nil {
+		return false, err
+	}
+	for i, r := range part.Ranges {
+		if lowest, isKnown := s.originals[r.Partition]; isKnown {
+			part.Ranges[i].Start = max(r.LogStart, min(r.Start, lowest))
+		}
+	}
+	return part.Total() <= smallTopic, nil
+}
+
+// add takes the verdict on a letter. isCounted says that the marked ones are among the open conflicts, unless they are decided.
+func (a *absent) add(l *restore.Letter, v restore.Verdict, isCounted bool) {
+	switch {
+	case l.IsSettled:
+	case isCounted && l.Differs && l.Standing.Decision == nil && v != restore.Lost:
+	case v == restore.Missing, v == restore.Outdated, v == restore.Untraceable:
+		a.missing = append(a.missing, l.At.String())
+	case v == restore.Lost:
+		if at := time.UnixMilli(l.Time); a.lost == 0 || at.Before(a.lostSince) {
+			a.lostSince = at
+		}
+		a.lost++
+	case l.Differs && (v == restore.Expired || v == restore.Unknown):
+		a.uncompared = append(a.uncompared, l.At.String())
+	}
+}

@@ -1,0 +1,82 @@
+package restore
+
+import (
+	"context"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
+)
+
+// Index says where a dead-letter topic has marked letters and decisions. Nearly all its other letters are true repeats, so most
+// passes can leave those out. Jobs for different topics may share one.
+type Index struct {
+	topics map[string]*indexed
+	ends   map[int32]int64 // by partition: all before this offset was added
+}
+
+// indexed is what an Index knows of one topic's letters.
+type indexed struct {
+	marked            stretches
+	identity, compare string // of the last decision; empty if there is none
+}
+
+// NewIndex returns an empty index.
+func NewIndex() *Index { return &Index{make(map[string]*indexed), make(map[int32]int64)} }
+
+func (x *Index) of(topic string) *indexed {
+	if x.topics[topic] == nil {
+		x.topics[topic] = new(indexed)
+	}
+	return x.topics[topic]
+}
+
+// AddLetter takes each letter.
+func (x *Index) AddLetter(l *deadletter.Letter, at audit.Place) {
+	if l.Differs {
+		x.of(l.Topic).marked.addPlace(at)
+	}
+}
+
+// AddDecision takes each decision.
+func (x *Index) AddDecision(d *deadletter.Decision, at audit.Place) {
+	one := x.of(d.Topic)
+	one.marked.addPlace(at)
+	if ruleOf(d.Identity, d.Compare) != nil {
+		one.identity, one.compare = d.Identity, d.Compare
+	}
+}
+
+// NoteRead records that all of a dead-letter topic was added.
+func (x *Index) NoteRead(letters *audit.Topic) {
+	for _, r := range letters.Ranges {
+		x.ends[r.Partition] = max(x.ends[r.Partition], r.End)
+	}
+}
+
+// markedIn returns the parts of a whole dead-letter topic that have the marked letters and the decisions of the job's topic. It
+// reads what the job's index lacks.
+func (j *Job) markedIn(ctx context.Context, letters *audit.Topic) (*audit.Topic, error) {
+	if j.Index == nil {
+		j.Index = NewIndex()
+	}
+	unread := letters.FromStart()
+	for i, r := range unread.Ranges {
+		unread.Ranges[i].Start = min(max(r.Start, j.Index.ends[r.Partition]), r.End)
+	}
+	err := j.eachBatch(ctx, unread, func(b *audit.Batch) error {
+		for i := range b.Entries {
+			record, at := b.Entries[i].Record(), b.Entries[i].Place()
+			if d, ok := deadletter.UnwrapDecision(record); ok {
+				j.Index.AddDecision(&d, at)
+			} else if l, ok := deadletter.Unwrap(record); ok {
+				j.Index.AddLetter(&l, at)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	j.Index.NoteRead(letters)
+	return j.Index.of(j.Topic.Name).marked.of(letters), nil
+}

@@ -1,0 +1,142 @@
+package restore
+
+import (
+	"context"
+	"math"
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
+)
+
+// This file decides how much of the topic is read. Each partition is read to its end, since a copy that was put back can lie in
+// any of them, and keeps its old timestamp. Reading starts at the originals, or one window before the earliest time of the
+// letters and of the messages with their ids, whichever comes first. If that leaves a doubt, it goes on with the rest.
+
+// need is what the expected letters ask of the topic.
+type need struct {
+	letters   int
+	earliest  int64           // of their times
+	originals map[int32]int64 // the lowest offset that they name, by partition
+	decided   [][2]uint64     // the ids of those that a decision calls stored
+	hasBlind  bool            // the original of one can't be looked for
+}
+
+func newNeed() need { return need{earliest: never, originals: make(map[int32]int64)} }
+
+func (n *need) add(letter message, firstSent int64) {
+	n.letters++
+	n.earliest = min(n.earliest, firstSent, letter.timestamp)
+	if lowest, isKnown := n.originals[letter.at.partition]; letter.at.offset >= 0 && (!isKnown || letter.at.offset < lowest) {
+		n.originals[letter.at.partition] = letter.at.offset
+	}
+	if letter.decided == ledger.Stored {
+		n.decided = append(n.decided, letter.id)
+	}
+	n.hasBlind = n.hasBlind || len(letter.ruleIDs) == 0
+}
+
+// Times before and after all messages.
+const (
+	wholeTopic = 0
+	never      = math.MaxInt64
+)
+
+// Reach returns the parts of the topic that the job has read.
+func (j *Job) Reach() []audit.Range { return j.reach.Ranges }
+
+// readTopic tells c what the topic has.
+func (j *Job) readTopic(ctx context.Context, c *chooser) error {
+	j.reach = j.Topic.FromStart()
+	for i, r := range j.reach.Ranges {
+		j.reach.Ranges[i].Start = r.End
+	}
+	firsts := make(map[int32]message) // the first that was read, by partition
+	from := j.firstFrom(c)
+	for {
+		part, err := j.partFrom(ctx, from)
+		if err != nil {
+			return err
+		}
+		isUndated := false
+		err = j.eachStored(ctx, part.Before(j.reach), c, j.study, func(e *audit.Entry) {
+			if first, isKnown := firsts[e.Partition]; !isKnown || e.Offset < first.at.offset {
+				firsts[e.Partition] = message{at: place{e.Partition, e.Offset}, timestamp: e.Timestamp}
+			}
+			isUndated = isUndated || e.Timestamp < 0
+		})
+		if err != nil {
+			return err
+		}
+		j.reach = part
+		next := j.nextFrom(c, from, isUndated)
+		if next >= from {
+			break
+		}
+		from = next
+	}
+	for _, r := range j.reach.Ranges {
+		first, hasMessages := firsts[r.Partition]
+		switch {
+		case r.Start > r.LogStart: // it has lost nothing since then, but is not known to be whole
+			c.originals.reachesBack(r.Partition, from-1)
+		case r.LogStart == 0:
+			c.originals.reachesBack(r.Partition, math.MinInt64)
+		case hasMessages:
+			c.originals.reachesBack(r.Partition, first.timestamp)
+		}
+	}
+	return nil
+}
+
+// firstFrom returns the time from which the topic is read at first.
+func (j *Job) firstFrom(c *chooser) int64 {
+	switch {
+	case j.need.letters == 0:
+		return never
+	case c.compacted, !j.OnlyConflicts && !j.OnlyOtherIdentity: // a last value, or a copy under another id, can be of any age
+		return wholeTopic
+	}
+	return j.windowBefore(min(j.need.earliest, j.Now.UnixMilli()))
+}
+
+// nextFrom returns an earlier time than from if what was read leaves a doubt.
+func (j *Job) nextFrom(c *chooser, from int64, isUndated bool) int64 {
+	mayOverrule := slices.ContainsFunc(j.need.decided, func(id [2]uint64) bool { return !c.isStored[id] })
+	switch {
+	case j.need.letters == 0, c.hasAll() && j.OnStored == nil:
+		return from
+	case isUndated, mayOverrule, j.need.hasBlind, c.lacksOriginals(), !j.OnlyConflicts:
+		return wholeTopic
+	}
+	return j.windowBefore(c.earliestCopy)
+}
+
+func (j *Job) windowBefore(millis int64) int64 {
+	margin := max(j.Window.Milliseconds(), clockSkew)
+	return max(millis, margin) - margin
+}
+
+// partFrom returns all of the topic that is needed from a time on. That includes what was read so far.
+func (j *Job) partFrom(ctx context.Context, from int64) (part *audit.Topic, err error) {
+	part = j.reach.Part(slices.Clone(j.reach.Ranges))
+	if from != never {
+		if part, err = j.Topic.Since(ctx, from); err != nil {
+			return nil, err
+		}
+	}
+	for i, r := range part.Ranges {
+		start := min(r.Start, j.reach.Ranges[i].Start)
+		if from != never { // one more shows whether the partition's messages have timestamps at all
+			start = min(start, r.Start-1)
+		}
+		if lowest, isNamed := j.need.originals[r.Partition]; isNamed {
+			start = min(start, lowest)
+		}
+		if j.OnStored != nil {
+			start = min(start, j.Topic.Ranges[i].Start)
+		}
+		part.Ranges[i].Start = max(start, r.LogStart)
+	}
+	return part, nil
+}
