@@ -2,7 +2,10 @@ package wire
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
+	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -75,6 +78,61 @@ func TestRefusalsNameEachEntry(t *testing.T) {
 	}
 }
 
+// Clients match the entries of a response with those of their request.
+func TestRefusalsRepeatTheNames(t *testing.T) {
+	for _, c := range []struct {
+		req  kmsg.Request
+		want []string
+	}{
+		{&kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: "a", Partitions: []int32{7}}}}, []string{`"Topic":"a"`, `"Partition":7,"ErrorCode":29`}},
+		{&kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"a"}}, []string{`"ErrorCode":53,"TransactionalID":"a"`}},
+		{&kmsg.DeleteTopicsRequest{TopicNames: []string{"a"}}, []string{`"Topic":"a"`, `"ErrorCode":29`}},
+		{&kmsg.DescribeGroupsRequest{Groups: []string{"a"}}, []string{`"ErrorCode":30`, `"Group":"a"`}},
+		{&kmsg.ShareGroupDescribeRequest{GroupIDs: []string{"a"}}, []string{`"ErrorCode":30`, `"GroupID":"a"`}},
+		{&kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "user", Name: new("a")}}}}},
+			[]string{`"ErrorCode":31`, `"Type":"user","Name":"a"`}},
+		{&kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "a"}}}, []string{`"User":"a","ErrorCode":31`}},
+		{&kmsg.DescribeUserSCRAMCredentialsRequest{}, []string{`"ErrorCode":0,"ErrorMessage":null,"Results":[{"User":"","ErrorCode":31`}},
+	} {
+		c.req.SetVersion(min(c.req.MaxVersion(), apis[c.req.Key()].max, 5))
+		text, _ := json.Marshal(Refusal(c.req.Key(), c.req.GetVersion(), c.req.AppendTo(nil), "no rights"))
+		for _, want := range c.want {
+			if !bytes.Contains(text, []byte(want)) {
+				t.Errorf("%T: %s lacks %s", c.req, text, want)
+			}
+		}
+	}
+}
+
+// Without a refusal, a client loses its connection, and asks again until its timeout.
+func TestEachRequestThatCanBeForbiddenHasARefusal(t *testing.T) {
+	hasError := regexp.MustCompile(`"ErrorCode":[1-9]`)
+	for key := range int16(len(apis)) {
+		if !KnownKey(key) || ForClients(key) {
+			continue
+		}
+		req := kmsg.RequestForKey(key)
+		req.SetVersion(apis[key].max)
+		fillLists(reflect.ValueOf(req).Elem())
+		if text, _ := json.Marshal(Refusal(key, req.GetVersion(), req.AppendTo(nil), "no rights")); !hasError.Match(text) {
+			t.Errorf("%s: %s", kmsg.NameForKey(key), text)
+		}
+	}
+}
+
+// fillLists gives each list one entry.
+func fillLists(v reflect.Value) {
+	for _, f := range v.Fields() {
+		if f.Kind() != reflect.Slice {
+			continue
+		}
+		f.Set(reflect.MakeSlice(f.Type(), 1, 1))
+		if f.Index(0).Kind() == reflect.Struct {
+			fillLists(f.Index(0))
+		}
+	}
+}
+
 // Version 0 of this response has no field for the error, and would say that no election was needed.
 func TestNoRefusalLooksLikeASuccess(t *testing.T) {
 	for version, want := range []bool{false, true} {
@@ -88,7 +146,7 @@ func TestNoRefusalLooksLikeASuccess(t *testing.T) {
 // Refusals wait in memory until their client reads them.
 func TestRefusalsAreSmall(t *testing.T) {
 	why := strings.Repeat("x", 200)
-	for count, want := range map[int]bool{1: true, 100: true, 2000: false, 100_000: false} {
+	for count, want := range map[int]bool{1: true, 1000: true, 8000: false, 100_000: false} {
 		req := kmsg.DeleteTopicsRequest{Version: 5, TopicNames: slices.Repeat([]string{"topic"}, count)}
 		r := Refusal(req.Key(), req.Version, req.AppendTo(nil), why)
 		if (r != nil) != want {

@@ -4,14 +4,18 @@ import (
 	"bytes"
 	"reflect"
 
+	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// A client that loses its connection instead of getting an error asks again until its timeout. So each request needs a refusal,
+// also a rare one. Kafka's responses mirror their requests, and kmsg gives the same names to their fields.
+
 // A refusal has an entry for each thing that its request names, so it can be many times larger. It lies in no budget while
-// it waits for its client. These limits keep it small.
+// it waits for its client. These limits keep it small, and leave room for about a thousand topics.
 const (
-	maxRefusedBytes = 32 << 10 // of the request
-	maxRefusalBytes = 8 << 10
+	maxRefusedBytes = 64 << 10 // of the request
+	maxRefusalBytes = 64 << 10
 	maxReasons      = 10 // entries that carry the text
 )
 
@@ -26,132 +30,141 @@ func Refusal(key, version int16, body []byte, why string) kmsg.Response {
 	if req.ReadFrom(body) != nil {
 		return nil
 	}
-	reasons := 0
-	r := refuseEach(req, func() *string {
-		if reasons++; reasons > maxReasons {
-			return nil
+	r := refuser{why: why}
+	switch req := req.(type) {
+	// These two have older counterparts, DescribeGroups and AlterConfigs, which the user may have allowed. Clients go on to
+	// those only after UNSUPPORTED_VERSION.
+	case *kmsg.ConsumerGroupDescribeRequest, *kmsg.IncrementalAlterConfigsRequest:
+		r.code = UnsupportedVersion
+	case *kmsg.DescribeUserSCRAMCredentialsRequest: // librdkafka crashes after an error for the whole request
+		if len(req.Users) == 0 {
+			req.Users = make([]kmsg.DescribeUserSCRAMCredentialsRequestUser, 1)
 		}
-		return &why
-	})
-	if r == nil {
-		return refuseWhole(req, why)
+		return r.refuseEach(req)
 	}
-	r.SetVersion(version)
-	if len(r.AppendTo(nil)) > maxRefusalBytes {
-		return nil
+	if whole := r.refuseWhole(req); whole != nil {
+		return whole
 	}
-	return r
+	return r.refuseEach(req)
+}
+
+type refuser struct {
+	code    int16 // 0 for the one that fits each entry
+	why     string
+	entries int // that have an error so far
 }
 
 // refuseWhole returns a response with one error for the whole request, or nil if its version has no field for that.
-func refuseWhole(req kmsg.Request, why string) kmsg.Response {
-	r := req.ResponseKind()
-	fields := reflect.ValueOf(r).Elem()
-	code := fields.FieldByName("ErrorCode")
-	if !code.IsValid() {
+func (r *refuser) refuseWhole(req kmsg.Request) kmsg.Response {
+	resp := req.ResponseKind()
+	success := resp.AppendTo(nil)
+	r.setError(reflect.ValueOf(resp).Elem(), ClusterAuthorizationFailed)
+	if bytes.Equal(resp.AppendTo(nil), success) {
 		return nil
 	}
-	success := r.AppendTo(nil)
-	code.SetInt(int64(ClusterAuthorizationFailed))
-	if bytes.Equal(r.AppendTo(nil), success) {
-		return nil
-	}
-	if text := fields.FieldByName("ErrorMessage"); text.IsValid() && text.Type() == reflect.TypeFor[*string]() {
-		text.Set(reflect.ValueOf(&why))
-	}
-	return r
+	return resp
 }
 
-// refuseEach returns a response with an error for each entry of the request. It knows the requests that programs commonly
-// send, and returns nil for others.
-func refuseEach(req kmsg.Request, why func() *string) kmsg.Response {
-	switch req := req.(type) {
-	case *kmsg.CreateTopicsRequest:
-		r := kmsg.NewPtrCreateTopicsResponse()
-		for _, asked := range req.Topics {
-			topic := kmsg.NewCreateTopicsResponseTopic()
-			topic.Topic, topic.ErrorCode, topic.ErrorMessage = asked.Topic, TopicAuthorizationFailed, why()
-			r.Topics = append(r.Topics, topic)
-		}
-		return r
-	case *kmsg.DeleteTopicsRequest:
-		r := kmsg.NewPtrDeleteTopicsResponse()
-		for _, name := range req.TopicNames {
-			r.Topics = append(r.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &name, ErrorCode: TopicAuthorizationFailed, ErrorMessage: why()})
-		}
-		for _, asked := range req.Topics {
-			r.Topics = append(r.Topics, kmsg.DeleteTopicsResponseTopic{Topic: asked.Topic, TopicID: asked.TopicID, ErrorCode: TopicAuthorizationFailed, ErrorMessage: why()})
-		}
-		return r
-	case *kmsg.CreatePartitionsRequest:
-		r := kmsg.NewPtrCreatePartitionsResponse()
-		for _, asked := range req.Topics {
-			r.Topics = append(r.Topics, kmsg.CreatePartitionsResponseTopic{Topic: asked.Topic, ErrorCode: TopicAuthorizationFailed, ErrorMessage: why()})
-		}
-		return r
-	case *kmsg.DeleteRecordsRequest:
-		r := kmsg.NewPtrDeleteRecordsResponse()
-		for _, asked := range req.Topics {
-			topic := kmsg.DeleteRecordsResponseTopic{Topic: asked.Topic}
-			for _, p := range asked.Partitions {
-				topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsResponseTopicPartition{Partition: p.Partition, LowWatermark: -1, ErrorCode: TopicAuthorizationFailed})
-			}
-			r.Topics = append(r.Topics, topic)
-		}
-		return r
-	case *kmsg.DescribeGroupsRequest:
-		r := kmsg.NewPtrDescribeGroupsResponse()
-		for _, name := range req.Groups {
-			group := kmsg.NewDescribeGroupsResponseGroup()
-			group.Group, group.ErrorCode, group.ErrorMessage = name, GroupAuthorizationFailed, why()
-			r.Groups = append(r.Groups, group)
-		}
-		return r
-	case *kmsg.DeleteGroupsRequest:
-		r := kmsg.NewPtrDeleteGroupsResponse()
-		for _, name := range req.Groups {
-			r.Groups = append(r.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: GroupAuthorizationFailed, ErrorMessage: why()})
-		}
-		return r
-	case *kmsg.AlterConfigsRequest:
-		r := kmsg.NewPtrAlterConfigsResponse()
-		for _, asked := range req.Resources {
-			r.Resources = append(r.Resources, kmsg.AlterConfigsResponseResource{
-				ResourceType: asked.ResourceType, ResourceName: asked.ResourceName, ErrorCode: ClusterAuthorizationFailed, ErrorMessage: why(),
-			})
-		}
-		return r
-	case *kmsg.CreateACLsRequest:
-		r := kmsg.NewPtrCreateACLsResponse()
-		for range req.Creations {
-			r.Results = append(r.Results, kmsg.CreateACLsResponseResult{ErrorCode: ClusterAuthorizationFailed, ErrorMessage: why()})
-		}
-		return r
-	case *kmsg.DeleteACLsRequest:
-		r := kmsg.NewPtrDeleteACLsResponse()
-		for range req.Filters {
-			r.Results = append(r.Results, kmsg.DeleteACLsResponseResult{ErrorCode: ClusterAuthorizationFailed, ErrorMessage: why()})
-		}
-		return r
-
-	// These two have older counterparts, DescribeGroups and AlterConfigs, which the user may have allowed. Clients go on to
-	// those only after UNSUPPORTED_VERSION.
-	case *kmsg.ConsumerGroupDescribeRequest:
-		r := kmsg.NewPtrConsumerGroupDescribeResponse()
-		for _, name := range req.Groups {
-			group := kmsg.NewConsumerGroupDescribeResponseGroup()
-			group.Group, group.ErrorCode, group.ErrorMessage = name, UnsupportedVersion, why()
-			r.Groups = append(r.Groups, group)
-		}
-		return r
-	case *kmsg.IncrementalAlterConfigsRequest:
-		r := kmsg.NewPtrIncrementalAlterConfigsResponse()
-		for _, asked := range req.Resources {
-			r.Resources = append(r.Resources, kmsg.IncrementalAlterConfigsResponseResource{
-				ResourceType: asked.ResourceType, ResourceName: asked.ResourceName, ErrorCode: UnsupportedVersion, ErrorMessage: why(),
-			})
-		}
-		return r
+// refuseEach returns a response with an error for each entry of the request, or nil if it has none, or would be too large.
+func (r *refuser) refuseEach(req kmsg.Request) kmsg.Response {
+	resp := req.ResponseKind()
+	r.entries = 0
+	namesAny := r.mirrorList(reflect.ValueOf(req).Elem(), reflect.ValueOf(resp).Elem(), ClusterAuthorizationFailed)
+	if !namesAny || r.entries == 0 || len(resp.AppendTo(nil)) > maxRefusalBytes {
+		return nil
 	}
-	return nil
+	return resp
+}
+
+// mirrorList fills the first list of answer from the first one of asked that has entries. It reports whether there is such a pair.
+func (r *refuser) mirrorList(asked, answer reflect.Value, code int16) bool {
+	from := firstField(asked, func(f reflect.Value) bool { return f.Kind() == reflect.Slice && f.Len() > 0 })
+	to := firstField(answer, func(f reflect.Value) bool {
+		return f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct
+	})
+	if !from.IsValid() || !to.IsValid() {
+		return false
+	}
+	to.Set(reflect.MakeSlice(to.Type(), from.Len(), from.Len()))
+	for i := range from.Len() {
+		r.mirror(from.Index(i), to.Index(i), code)
+	}
+	return true
+}
+
+// mirror fills an entry of the response. asked is an entry of the request, or only a name or a number.
+func (r *refuser) mirror(asked, answer reflect.Value, code int16) {
+	answer.Addr().Interface().(interface{ Default() }).Default()
+	for name, its := range authorizationErrors {
+		if answer.FieldByName(name).IsValid() {
+			code = its
+		}
+	}
+	if asked.Kind() != reflect.Struct {
+		copyValue(asked, firstField(answer, func(f reflect.Value) bool { return fits(asked, f) }))
+		r.setError(answer, code)
+		return
+	}
+	for field, value := range asked.Fields() {
+		if to := answer.FieldByName(field.Name); fits(value, to) {
+			copyValue(value, to)
+		} else if field.Name == "Name" { // the response says of what
+			copyValue(value, firstField(answer, func(f reflect.Value) bool { return fits(value, f) }))
+		}
+	}
+	hasError := r.setError(answer, code)
+	if !hasError || answer.FieldByName("Entity").IsValid() { // a quota's name is a list
+		r.mirrorList(asked, answer, code)
+	}
+}
+
+// authorizationErrors has the error for an entry that has one of these fields.
+var authorizationErrors = map[string]int16{
+	"Topic":           TopicAuthorizationFailed,
+	"Group":           GroupAuthorizationFailed,
+	"GroupID":         GroupAuthorizationFailed,
+	"TransactionalID": int16(sarama.ErrTransactionalIDAuthorizationFailed),
+}
+
+// setError reports whether an entry has a field for an error.
+func (r *refuser) setError(entry reflect.Value, code int16) bool {
+	field := entry.FieldByName("ErrorCode")
+	if !field.IsValid() {
+		return false
+	}
+	if r.code != 0 {
+		code = r.code
+	}
+	field.SetInt(int64(code))
+	r.entries++
+	if why, text := reflect.ValueOf(r.why), entry.FieldByName("ErrorMessage"); r.entries <= maxReasons && fits(why, text) {
+		copyValue(why, text)
+	}
+	return true
+}
+
+// firstField returns the zero Value if no field of a struct is wanted. It passes over the error's text.
+func firstField(of reflect.Value, isWanted func(reflect.Value) bool) reflect.Value {
+	for field, f := range of.Fields() {
+		if field.Name != "ErrorMessage" && isWanted(f) {
+			return f
+		}
+	}
+	return reflect.Value{}
+}
+
+// fits reports whether a field takes a value, or a pointer to it.
+func fits(value, field reflect.Value) bool {
+	return field.IsValid() && value.Kind() != reflect.Struct && (field.Type() == value.Type() || field.Type() == reflect.PointerTo(value.Type()))
+}
+
+func copyValue(value, field reflect.Value) {
+	if !field.IsValid() {
+		return
+	}
+	if field.Type() != value.Type() {
+		field.Set(reflect.New(value.Type()))
+		field = field.Elem()
+	}
+	field.Set(value)
 }
