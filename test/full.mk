@@ -28,8 +28,8 @@ simulate: ## the whole proxy in a simulation, with SEEDS seeds, and planted bugs
 vulncheck: ## known vulnerabilities that the binary can reach; the database comes from the Go proxy
 	$(GO) run ./test/vulncheck ./cmd/...
 
-long: ## racing producers, every table full under a memory limit, and the installed packages
-	$(LONG) -p 1 -run _Long ./dedup/stamp ./proxy/test/keys ./test/hostile ./test/kit/java ./test/kit/kafka ./packaging
+long: ## racing producers, every table full under a memory limit, the tools beside large topics, and the installed packages
+	$(LONG) -p 1 -run _Long ./dedup/stamp ./proxy/test/keys ./test/hostile ./test/sizes ./test/kit/java ./test/kit/kafka ./packaging
 
 OLD_KAFKA = 2.8.2 3.9.2 4.0.2
 old-kafka: ## lost acknowledgements, elections and ids on each version in OLD_KAFKA

@@ -29,3 +29,15 @@ func TestProgress(t *testing.T) {
 		t.Errorf("the bar is %q", got)
 	}
 }
+
+func TestTextDoesNotRunIntoTheBarOfAPass(t *testing.T) {
+	var out bytes.Buffer
+	bar := &passes{out: &out}
+	read := bar.begin(&audit.Topic{Name: "payments", Ranges: []audit.Range{{End: 200}}})
+	bar.last.terminal, bar.last.every = true, 0
+	read(&audit.Batch{LastOffset: 99})
+	bar.clearing(&out).Write([]byte("conflict"))
+	if got := out.String(); !strings.Contains(got, " 50%  payments: 100 of 200") || !strings.HasSuffix(got, "\r\x1b[Kconflict") {
+		t.Errorf("the terminal gets %q", got)
+	}
+}
