@@ -38,7 +38,7 @@ environment variables as Oncegate itself, and also tries its files, ports, STATE
 IDEMPOTENCY_STORE. With IDEMPOTENCY_KEYS, it looks for ids in the newest records of each
 rule's topics. It counts the open conflicts, and the messages that are missing because of an
 earlier, wrong id. With --strict, it exits with 1 if messages may be missing, or if it can't
-count them.
+count them. It then also compares each recent dead letter with its original.
 
   UPSTREAM_BROKERS=kafka-1:9092 oncegate check kafka
   oncegate check kafka --bootstrap-server kafka-1:9093 --command-config client.properties
