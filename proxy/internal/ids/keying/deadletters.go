@@ -47,9 +47,9 @@ func (j *job) needsLetters() bool {
 	return len(v.Write) < len(j.kb.Records) || !j.store.OwnsSlot(j.kb)
 }
 
-// spareLetters is called before the first turn. A retry's record needs no letter if an attempt that its client has left has
+// noteFinishedBefore is called before the first turn. A retry's record needs no letter if an attempt that its client has left has
 // finished it.
-func (j *job) spareLetters() {
+func (j *job) noteFinishedBefore() {
 	if deadLetterOf(j.kb) == "" {
 		return
 	}

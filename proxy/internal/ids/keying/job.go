@@ -130,7 +130,7 @@ func (j *job) begin() (needsTurns bool, err error) {
 	}
 	kb.ReusesProducerID = j.cfg.reusesProducerID(kb)
 	j.kb = kb
-	j.spareLetters()
+	j.noteFinishedBefore()
 	return true, nil
 }
 

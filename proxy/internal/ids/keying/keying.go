@@ -156,7 +156,7 @@ func (s *Step) ReadIDs(p *step.Request) error {
 		case errors.Is(err, ask.Forbidden): // it must not change a producer's state, since it could name another client's producer id
 			b.RespondLocally(step.Failure(wire.TopicAuthorizationFailed))
 		case err != nil:
-			s.refuse(p, i, s.spareRetries(s.codeFor(err, s.report.topicOf(part)), isIdempotent(part)))
+			s.refuse(p, i, s.refusalCode(s.codeFor(err, s.report.topicOf(part)), isIdempotent(part)))
 		case kb == nil && b.Disposition == step.Local:
 			s.recordSequence(part, rule)
 		case kb != nil:

@@ -17,8 +17,8 @@ const maxCountedFor = 10 * time.Second
 // refusing says since when Oncegate has been refusing a connection's batches. Step.mu guards it.
 type refusing struct{ since, last time.Time }
 
-// spareRetries returns the code for one of Oncegate's own refusals.
-func (s *Step) spareRetries(code int16, isIdempotent bool) int16 {
+// refusalCode returns the code for one of Oncegate's own refusals.
+func (s *Step) refusalCode(code int16, isIdempotent bool) int16 {
 	if !isIdempotent || code != wire.RequestTimedOut && code != wire.NotEnoughReplicas {
 		return code
 	}

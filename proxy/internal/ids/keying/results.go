@@ -283,7 +283,7 @@ func (j *job) responseFor(err error) wire.PartitionResponse {
 	case kafkalog.IsElsewhere(err) && !isElsewhere: // the client has to find the leader
 		err = ask.Refusal(wire.NotLeaderOrFollower)
 	}
-	return step.Failure(j.spareRetries(j.codeFor(err, j.w.To.Name), j.w.Parts[0].Header().ProducerID >= 0))
+	return step.Failure(j.refusalCode(j.codeFor(err, j.w.To.Name), j.w.Parts[0].Header().ProducerID >= 0))
 }
 
 // writeUnchecked handles an error for a client with acks=0, which never retries. The records that are not known to be stored
