@@ -101,7 +101,7 @@ func TestToolsReadOnlyWhatARecentConflictNeeds(t *testing.T) {
 		says []string
 	}{
 		{findPayments + "--id a --since 2h", []string{"1 stored, 1 skipped, 1 missing", "Later messages with equal compared parts: 1"}},
-		{listConflicts + " --since 2h", []string{"stored at 0/2000", "Later messages with equal compared parts: 1", "!may be gone"}},
+		{listConflicts + " --since 2h", []string{"stored at 0/2000", "Later messages with equal compared parts: 1", "!may be gone", "not selected by --id or --since: 1\n"}},
 		{restoreLetter + "0/1 --dry-run", []string{"stored at 0/2000", "would be put back into payments: 1"}},
 		{restoreLetter + "0/1", []string{"put back into payments: 1", "open conflicts of payments: 0"}},
 		{restoreLetter + "0/1", []string{"is in the topic already"}},

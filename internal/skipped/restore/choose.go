@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -88,7 +89,6 @@ type chooser struct {
 	byContent     bool
 	onlyConflicts bool
 	originals     *originals
-	earliestCopy  int64 // the lowest timestamp of the messages that have a letter's id under its rule
 
 	isStored    map[[2]uint64]bool
 	hasFirst    map[[2]uint64]bool // by the rule's id
@@ -99,6 +99,7 @@ type chooser struct {
 	hasCompared map[[2]uint64]bool // see message.compared
 	hasSpelling map[uint64]bool
 	sentAt      map[[2]uint64]int64 // of the first marked letter, by message.compared
+	earliest    map[uint64]int64    // the lowest timestamp of the messages with a letter's id, by the half of message.compared that is from that id
 	rows        map[string]*row     // by record key, if the topic is compacted
 }
 
@@ -110,20 +111,20 @@ type row struct {
 
 func newChooser(compacted, byContent bool) *chooser {
 	return &chooser{
-		compacted:    compacted,
-		byContent:    byContent,
-		isStored:     make(map[[2]uint64]bool),
-		hasFirst:     make(map[[2]uint64]bool),
-		hasPlace:     make(map[place]bool),
-		stayedOut:    make(map[[2]uint64]bool),
-		hasMarked:    make(map[[2]uint64]bool),
-		hasEqual:     make(map[uint64]bool),
-		hasCompared:  make(map[[2]uint64]bool),
-		hasSpelling:  make(map[uint64]bool),
-		sentAt:       make(map[[2]uint64]int64),
-		originals:    newOriginals(compacted, 0),
-		earliestCopy: math.MaxInt64,
-		rows:         make(map[string]*row),
+		compacted:   compacted,
+		byContent:   byContent,
+		isStored:    make(map[[2]uint64]bool),
+		hasFirst:    make(map[[2]uint64]bool),
+		hasPlace:    make(map[place]bool),
+		stayedOut:   make(map[[2]uint64]bool),
+		hasMarked:   make(map[[2]uint64]bool),
+		hasEqual:    make(map[uint64]bool),
+		hasCompared: make(map[[2]uint64]bool),
+		hasSpelling: make(map[uint64]bool),
+		sentAt:      make(map[[2]uint64]int64),
+		originals:   newOriginals(compacted, 0),
+		earliest:    make(map[uint64]int64),
+		rows:        make(map[string]*row),
 	}
 }
 
@@ -201,7 +202,7 @@ func (c *chooser) stored(m message) {
 	for _, id := range m.ruleIDs {
 		if _, expected := c.hasFirst[id]; expected {
 			c.hasFirst[id] = true
-			c.earliestCopy = min(c.earliestCopy, m.timestamp)
+			c.earliest[m.compared[0]] = min(cmp.Or(c.earliest[m.compared[0]], m.timestamp), m.timestamp)
 		}
 	}
 	if _, expected := c.hasPlace[m.at]; expected {
@@ -223,6 +224,17 @@ func (c *chooser) hasAll() bool {
 		}
 	}
 	return true
+}
+
+// earliestRival returns the lowest timestamp of the messages that share their id with a conflict that the topic seems to lack.
+func (c *chooser) earliestRival() int64 {
+	earliest := int64(math.MaxInt64)
+	for compared, isStored := range c.hasCompared {
+		if at, isKnown := c.earliest[compared[0]]; isKnown && !isStored {
+			earliest = min(earliest, at)
+		}
+	}
+	return earliest
 }
 
 // lacksOriginals reports whether the original of a letter has not been seen.

@@ -147,7 +147,7 @@ func (j *Job) record(ctx context.Context, letters places, outcome deadletter.Out
 	}
 	if err == nil && len(lacking) > 0 {
 		// These letters were not put back themselves. They only equal one under this rule.
-		err = j.writeDecisions(ctx, j.Letters, outcome, outcome == deadletter.Stored, func(l *Letter) (bool, error) {
+		err = j.writeDecisions(ctx, j.Letters.FromStart(), outcome, outcome == deadletter.Stored, func(l *Letter) (bool, error) {
 			s, err := j.box.Of(ctx, &l.Letter, l.At, l.Time)
 			h := home{s.Key, l.At.Partition}
 			isLacking := lacking[h]

@@ -53,6 +53,17 @@ func (x *Index) NoteRead(letters *audit.Topic) {
 	}
 }
 
+// SkipEarlyLetters makes Letters begin at Since, unless an earlier letter can matter. It must be called before anything is read.
+func (j *Job) SkipEarlyLetters(ctx context.Context) (err error) {
+	if !j.Since.IsZero() && !j.needsEarlyLetters() {
+		j.Letters, err = j.Letters.Since(ctx, j.Since.UnixMilli())
+	}
+	return err
+}
+
+// needsEarlyLetters reports whether a letter before Since can matter to later ones, beyond what rememberMarked does.
+func (j *Job) needsEarlyLetters() bool { return !j.OnlyConflicts || j.keepsLastValues() }
+
 // markedIn returns the parts of a whole dead-letter topic that have the marked letters and the decisions of the job's topic. It
 // reads what the job's index lacks.
 func (j *Job) markedIn(ctx context.Context, letters *audit.Topic) (*audit.Topic, error) {
@@ -68,8 +79,18 @@ func (j *Job) markedIn(ctx context.Context, letters *audit.Topic) (*audit.Topic,
 			record, at := b.Entries[i].Record(), b.Entries[i].Place()
 			if d, ok := deadletter.UnwrapDecision(record); ok {
 				j.Index.AddDecision(&d, at)
-			} else if l, ok := deadletter.Unwrap(record); ok {
+				continue
+			}
+			l, ok := deadletter.Unwrap(record)
+			if ok {
 				j.Index.AddLetter(&l, at)
+			}
+			switch logs := j.Letters.Ranges; {
+			case int(at.Partition) >= len(logs) || at.Offset >= logs[at.Partition].Start:
+			case ok && l.Topic == j.Topic.Name:
+				j.beforeLetters.unselected++
+			default:
+				j.beforeLetters.foreign++
 			}
 		}
 		return nil

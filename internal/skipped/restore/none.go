@@ -25,7 +25,7 @@ func (e *NoLetters) Error() string { return e.Why }
 // the dead-letter topic.
 func (j *Job) explainNoLetters(ctx context.Context, foreign int) error {
 	letters, topic := j.Letters.Name, j.Topic.Name
-	others, err := sourcesOf(ctx, j.Letters)
+	others, err := sourcesOf(ctx, j.allLetters)
 	if err != nil {
 		return err
 	}

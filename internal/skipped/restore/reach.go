@@ -11,7 +11,7 @@ import (
 
 // This file decides how much of the topic is read. Each partition is read to its end, since a copy that was put back can lie in
 // any of them, and keeps its old timestamp. Reading starts at the originals, or one window before the earliest time of the
-// letters and of the messages with their ids, whichever comes first. If that leaves a doubt, it goes on with the rest.
+// letters, or of the messages with the id of a missing one, whichever comes first. If that leaves a doubt, it goes on with the rest.
 
 // need is what the expected letters ask of the topic.
 type need struct {
@@ -109,7 +109,7 @@ func (j *Job) nextFrom(c *chooser, from int64, isUndated bool) int64 {
 	case isUndated, mayOverrule, j.need.hasBlind, c.lacksOriginals(), !j.OnlyConflicts:
 		return wholeTopic
 	}
-	return j.windowBefore(c.earliestCopy)
+	return j.windowBefore(c.earliestRival())
 }
 
 func (j *Job) windowBefore(millis int64) int64 {

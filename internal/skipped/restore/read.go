@@ -99,8 +99,7 @@ func (j *Job) eachLetter(ctx context.Context, part *audit.Topic, c *chooser, f f
 
 func (j *Job) isEarly(l *Letter) bool { return !j.Since.IsZero() && l.Time < j.Since.UnixMilli() }
 
-// lettersOf returns the letters in a batch that the job selects. Those before Since stay only if they can matter to
-// later ones, beyond what rememberMarked does.
+// lettersOf returns the letters in a batch that the job selects. It may return some from before Since.
 func (j *Job) lettersOf(ctx context.Context, b *audit.Batch, others *passed) (letters []Letter, err error) {
 	for i := range b.Entries {
 		e := &b.Entries[i]
@@ -118,7 +117,7 @@ func (j *Job) lettersOf(ctx context.Context, b *audit.Batch, others *passed) (le
 			return nil, err
 		}
 		one := Letter{Letter: l, At: e.Place(), Time: e.Timestamp, ID: id}
-		isUseless := j.isEarly(&one) && j.OnlyConflicts && !j.keepsLastValues()
+		isUseless := j.isEarly(&one) && !j.needsEarlyLetters()
 		if !isSelected || isUseless || j.OnlyOtherIdentity && !j.hasOtherIdentity(&one) || j.selects != nil && !j.selects(&one) {
 			others.unselected++
 			continue

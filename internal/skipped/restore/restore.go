@@ -67,14 +67,15 @@ type Job struct {
 	// SendDecisions writes to the dead-letter topic. It is nil in a dry run.
 	SendDecisions func([]deadletter.Message) error
 
-	allLetters *audit.Topic                 // Letters from its start, but no newer than Topic
-	selects    func(*Letter) bool           // a further choice of letters, before they are compared; may be nil
-	named      []Span                       // by a person; nil unless Decide has some
-	box        *inbox.Box                   // nil until decisions are read
-	putBack    places                       // the conflicts that Run has put back
-	rules      map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
-	losses     *Losses                      // nil without By
-	seen       identity.PartSet             // the parts of Rule.Compare that a message has
+	allLetters    *audit.Topic                 // Letters from its start, but no newer than Topic
+	beforeLetters passed                       // what the dead-letter topic has before the ranges of Letters
+	selects       func(*Letter) bool           // a further choice of letters, before they are compared; may be nil
+	named         []Span                       // by a person; nil unless Decide has some
+	box           *inbox.Box                   // nil until decisions are read
+	putBack       places                       // the conflicts that Run has put back
+	rules         map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
+	losses        *Losses                      // nil without By
+	seen          identity.PartSet             // the parts of Rule.Compare that a message has
 
 	// The survey sets these.
 	need          need
@@ -156,12 +157,12 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 		}
 		return flush()
 	})
-	current.Foreign, current.Unselected = others.foreign, others.unselected
+	current.Foreign, current.Unselected = others.foreign+j.beforeLetters.foreign, others.unselected+j.beforeLetters.unselected
 	if err == nil {
 		err = flush()
 	}
 	if err == nil && done.letters()+done.Unselected == 0 {
-		err = j.explainNoLetters(ctx, others.foreign)
+		err = j.explainNoLetters(ctx, current.Foreign)
 	}
 	if err == nil && j.OnlyConflicts && done.letters() > 0 {
 		done.Unseen, err = j.UnseenParts()

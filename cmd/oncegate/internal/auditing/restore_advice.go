@@ -86,7 +86,7 @@ func (f *restoreFlags) adviseOnConflicts(stdout io.Writer, r restore.Result) {
 		fmt.Fprintf(stdout, "%d dead letters were skipped under another identity than %s. If that was a wrong id, more than the conflicts may be missing. Begin with:\n  %s --dry-run\n",
 			r.OtherID, id, f.restoreCommand().With("by", id))
 	case len(r.Apart) > 0 || r.Shown >= many:
-		fmt.Fprintf(stdout, "First check the rule: can two different messages rightly have the same %s?\n", id)
+		fmt.Fprintf(stdout, "Check the id: can two different messages rightly have the same %s?\n", id)
 		if len(r.Apart) > 0 {
 			fmt.Fprintf(stdout, "Some messages that were skipped as repeats, and are not shown, differ from their originals in %s.\n", printable.Text(fields.Some(r.Apart)))
 		}

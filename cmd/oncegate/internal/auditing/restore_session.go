@@ -75,6 +75,9 @@ func (s *restoreSession) open(ctx context.Context, f *restoreFlags, stdout, stde
 		s.job.By, s.job.OnlyConflicts = s.job.Rule, true
 		s.printer = export.Conflicts{Out: stdout, Topic: f.topic, Identity: f.rule.ID(), Compare: f.rule.Compared(), Registry: s.registry}
 	}
+	if err := s.job.SkipEarlyLetters(ctx); err != nil {
+		return err
+	}
 	if err := s.job.ReadDecisions(ctx); err != nil || errGone == nil {
 		return err
 	}
