@@ -32,7 +32,8 @@ type Messages struct {
 	Sightings       Sightings
 	Abandoned       Abandoned
 	Failures        Failures
-	ForStore        Waiting // writes that wait for the shared store
+	ForStore        Waiting     // writes that wait for the shared store
+	LeftForStore    atomic.Bool // a client has gone while its write waited there; its reader resets it
 	ConflictSamples Samples
 	RepeatSamples   Samples // the other skipped records
 	StampedTopics   Topics  // where messages were stored with a producer id that their client had not sent

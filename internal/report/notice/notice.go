@@ -43,6 +43,11 @@ func (k *Kind) With(value string) string { return strings.Replace(k.Text, Value,
 // Index returns the kind's place in All.
 func (k *Kind) Index() int { return k.index }
 
+// IsAboutIDs reports whether the kind can only concern what rules do.
+func (k *Kind) IsAboutIDs() bool {
+	return slices.Contains([]Section{aboutRules, aboutRepeats, aboutMissing, aboutIDs, aboutStore}, k.section)
+}
+
 // Level says how bad something is.
 type Level string
 

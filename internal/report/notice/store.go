@@ -23,10 +23,18 @@ var (
 	StoreIsSlow = aboutStore.declare(Kind{
 		Text:   "writes have waited some seconds for the shared store, which answers slowly",
 		Remedy: "if it lasts, look at the store's CPU, and at its limit of commands a second",
-		Level:  WritesFail,
+		Level:  Info,
 		Ends:   CauseIsGone,
 		Cause:  OfStore,
 		Help:   "After an outage, this ends with the backlog. If it lasts, look at the store's CPU, and at its limit of commands a second",
+	})
+	StoreIsTooSlow = aboutStore.declare(Kind{
+		Text:   "writes time out while they wait for the shared store, which answers slowly",
+		Remedy: "look at the store's CPU, and at its limit of commands a second",
+		Level:  WritesFail,
+		Ends:   CauseIsGone,
+		Cause:  OfStore,
+		Help:   "A client has stopped waiting, or no write was answered for 30 seconds. Look at the store's CPU, and at its limit of commands a second",
 	})
 	StoreWasDown = aboutStore.declare(Kind{
 		Text:   "a client's messages were stored without a check of their ids, since the shared store was down; repeats among them are stored twice",

@@ -2,6 +2,7 @@ package keys_test
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -107,5 +108,30 @@ func TestDeadLettersNeedNoOldVersions(t *testing.T) {
 		})
 		Expect(t, "code", r.Dial(t).Produce(ProduceRequest(9, -1, messages(0, "", "1 1")))[0].Code, 0)
 		Expect(t, "letters", lettersIn(r), 1)
+	})
+}
+
+// The wait for dead letters is Kafka's time, also for a request that only stands behind them.
+func TestDeadLettersAreNoAddedLatency(t *testing.T) {
+	t.Parallel()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := withLettersAt(b, time.Minute, func(x *tap.Exchange) {
+			time.Sleep(150 * time.Millisecond)
+			x.Pass()
+		})
+		time.Sleep(time.Second) // the stopwatch takes the time 0 for "not timed"
+		c := r.Dial(t)
+		for n := range 12 { // three requests each, so that each of them is timed in some round
+			c.Produce(ProduceRequest(9, -1, messages(0, "", fmt.Sprintf("a%d", n))))
+			repeat := ProduceRequest(9, -1, messages(0, "", fmt.Sprintf("a%d b%d", n, n)))
+			behind := ProduceRequest(9, -1, messages(0, "", fmt.Sprintf("c%d", n)))
+			first, second := c.Send(repeat), c.Send(behind)
+			c.Receive(repeat, first)
+			c.Receive(behind, second)
+		}
+		Expect(t, "letters", lettersIn(r), 12)
+		if count, sum, _ := r.Stats().Added.Read(); count == 0 || sum >= 150*time.Millisecond {
+			t.Errorf("%v were added to %d requests", sum, count)
+		}
 	})
 }

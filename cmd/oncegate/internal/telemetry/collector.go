@@ -18,7 +18,6 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	now := reading{
 		version:    c.version,
-		notices:    c.status.currentNotices(),
 		openOf:     c.openOf,
 		upstream:   c.cluster.Err(),
 		stats:      c.proxy.Stats(),
@@ -30,6 +29,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		keys:       c.proxy.KeyStats(),
 		rules:      c.proxy.RuleStates(),
 	}
+	now.notices, now.needsAttention = c.status.currentNotices()
 	now.batchesInFlight, now.unresolved = c.proxy.BatchesInFlight(), c.proxy.UnresolvedCopies()
 	now.budgetUsed, now.budget = c.proxy.Budget()
 	now.journalBytes, now.journalPending, now.journalErrors = c.proxy.JournalStats()

@@ -8,6 +8,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
@@ -41,6 +42,7 @@ type emitFunc func(v float64, labels ...string)
 type reading struct {
 	version            string
 	notices            []Notice
+	needsAttention     map[notice.Level]bool
 	openOf             func(rule string) *ledger.Tally
 	upstream           error
 	stats              *stats.Counters
@@ -139,7 +141,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "added_latency_seconds", kind: histogram,
-		help: "Time that Oncegate added to a Produce request, on its way to the broker and back. One request in four is timed.",
+		help: "Time that Oncegate added to a Produce request, on its way to the broker and back. One request in four is timed, unless it waits for dead letters.",
 		distribution: func(r *reading) (uint64, float64, map[float64]uint64) {
 			count, sum, upTo := r.stats.Added.Read()
 			buckets := make(map[float64]uint64)
@@ -232,8 +234,12 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "keys_window_seconds", kind: gauge,
-		help:   "How far back Oncegate knows all ids, at most IDEMPOTENCY_WINDOW. For a rule with its own window, use oncegate_rule_window_seconds.",
-		values: single(func(r *reading) float64 { return r.keys.Whole.Seconds() }),
+		help: "How far back Oncegate knows all ids, at most IDEMPOTENCY_WINDOW. For a rule with its own window, use oncegate_rule_window_seconds. With a shared store, it is absent after a start until Oncegate knows it, for a minute at most.",
+		values: func(r *reading, emit emitFunc) {
+			if !r.keys.IsStarting { // a lower value would look like a loss
+				emit(r.keys.Whole.Seconds())
+			}
+		},
 	},
 	{
 		name: "keys_rebuilding", kind: gauge,

@@ -55,8 +55,8 @@ func (s *status) outages(v *scene) (all []sign) {
 		add(notice.Rebuilding, Subject{})
 	}
 	switch {
-	case !v.keys.StoreDown && stalled == notice.StoreIsSlow:
-		add(notice.StoreIsSlow, Subject{})
+	case !v.keys.StoreDown && (stalled == notice.StoreIsSlow || stalled == notice.StoreIsTooSlow):
+		add(stalled, Subject{})
 	case !v.keys.StoreDown:
 	case s.ForwardsUnchecked || !slices.ContainsFunc(v.rules, func(r proxy.RuleState) bool { return r.Rule.Enforced() }):
 		add(notice.StoreDownForwards, Subject{})
@@ -122,18 +122,10 @@ func (s *status) watchAnswers() {
 	answered := s.proxy.Stats().Messages.Failures.TakeAnswered()
 	// Writes that are held for their topic's ids don't wait for Kafka.
 	isHeld := slices.ContainsFunc(s.proxy.RuleStates(), func(r proxy.RuleState) bool { return r.Reading.Holds })
-	isWaiting := s.proxy.InFlight() > 0 && !isHeld
-	isStalled := s.wasWaiting && isWaiting && !answered
-	forStore, isAnyLong := s.proxy.Stats().Messages.ForStore.Take()
-	switch {
-	case isAnyLong, isStalled && forStore > sampleEach/4: // single messages pass a backlog, so their answers prove nothing
-		s.stalled.Store(notice.StoreIsSlow)
-	case isStalled:
-		s.stalled.Store(notice.WritesStalled)
-	default:
-		s.stalled.Store(nil)
-	}
-	s.wasWaiting = isWaiting
+	last := period{isAnswered: answered, isWaiting: s.proxy.InFlight() > 0 && !isHeld}
+	last.forStore, last.hasLongWait = s.proxy.Stats().Messages.ForStore.Take()
+	last.hasClientLeft = s.proxy.Stats().Messages.LeftForStore.Swap(false)
+	s.stalled.Store(s.stalls.judge(last))
 }
 
 // failingWrites returns a sign for each client and topic whose last write has failed. If one of the known signs

@@ -40,9 +40,9 @@ type status struct {
 	streams chan struct{} // a semaphore, with one element for each open stream
 	end     chan struct{} // closed when the page ends
 
-	conflicts  conflicts.Study
-	stalled    atomic.Pointer[notice.Kind] // see watchAnswers
-	wasWaiting bool                        // only watchAnswers uses it
+	conflicts conflicts.Study
+	stalled   atomic.Pointer[notice.Kind] // see watchAnswers
+	stalls    stalls                      // only watchAnswers uses it
 
 	mu          sync.Mutex // guards what follows
 	askedAt     time.Time  // see askKafka

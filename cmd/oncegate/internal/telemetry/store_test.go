@@ -18,13 +18,17 @@ import (
 )
 
 func newPageWithStore(t *testing.T, store *redis.Server) *rig {
-	return newPage(t, func(c *proxy.Config) {
+	return newPage(t, withStore(t, store))
+}
+
+func withStore(t *testing.T, store *redis.Server) func(*proxy.Config) {
+	return func(c *proxy.Config) {
 		shared, err := keystore.Open(keystore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20, Store: shared}
-	})
+	}
 }
 
 func TestANoticeLastsWhileTheStoreIsNearlyFull(t *testing.T) {
@@ -71,7 +75,7 @@ func TestThePageBlamesTheStore(t *testing.T) {
 	store.Signal(syscall.SIGSTOP)
 	wait.Until(t, "the store has stopped", store.Stopped)
 	r.send(c, batch(-1, 0, "b"))
-	r.await(notice.WritesFail, "waited some seconds for the shared store")
+	r.await(notice.Protected, "waited some seconds for the shared store")
 	r.send(c, batch(-1, 0, "c"))
 	r.eventually("both wait", func() bool { return r.proxy.InFlight() == 2 })
 	store.Kill()
@@ -81,4 +85,48 @@ func TestThePageBlamesTheStore(t *testing.T) {
 			t.Errorf("the page says: %s", n.What)
 		}
 	}
+}
+
+// The test takes the samples itself, so the rig has no page.
+func TestASlowStoreFailsWritesOnlyOnceAClientTimesOut(t *testing.T) {
+	t.Parallel()
+	store := redis.Start(t)
+	r := newRig(t, withStore(t, store))
+	c, page := r.dial("shop"), r.server.status
+	r.produce(c, batch(-1, 0, "a"))
+	store.Signal(syscall.SIGSTOP)
+	defer store.Signal(syscall.SIGCONT)
+	wait.Until(t, "the store has stopped", store.Stopped)
+	r.send(c, batch(-1, 0, "b"))
+	r.eventually("the write waits for the store", func() bool {
+		_, isLong := r.proxy.Stats().Messages.ForStore.Take()
+		return isLong
+	})
+	page.watchAnswers()
+	if got := page.stalled.Load(); got != notice.StoreIsSlow {
+		t.Errorf("the notice is %+v", got)
+	}
+	r.awaitMetric(notice.Protected)
+	c.Close()
+	r.eventually("the client has left", r.proxy.Stats().Messages.LeftForStore.Load)
+	page.watchAnswers()
+	r.awaitMetric(notice.WritesFail)
+}
+
+// A window of 0 would look like a loss of all ids.
+func TestTheWindowIsAbsentUntilTheStoreHasToldIt(t *testing.T) {
+	t.Parallel()
+	store := redis.Start(t)
+	store.Signal(syscall.SIGSTOP)
+	wait.Until(t, "the store has stopped", store.Stopped)
+	r := newRig(t, withStore(t, store))
+	hasWindow := func() bool {
+		_, text := r.get("/metrics")
+		return strings.Contains(text, "\noncegate_keys_window_seconds ")
+	}
+	if hasWindow() {
+		t.Error("there is a window before the store has answered")
+	}
+	store.Signal(syscall.SIGCONT)
+	r.eventually("there is a window", hasWindow)
 }

@@ -25,9 +25,9 @@ func verdictOf(notices []Notice) Verdict {
 	return worst
 }
 
-// currentNotices returns the notices that the page would show now. It is called at each scrape, so it lists the producers, which
-// may be many thousands, only if the verdict depends on them.
-func (s *status) currentNotices() []Notice {
+// currentNotices returns the notices that the page would show now, and the levels that need attention. It is called at each
+// scrape, so it lists the producers, which may be many thousands, only if the verdict depends on them.
+func (s *status) currentNotices() ([]Notice, map[notice.Level]bool) {
 	endsWithClient := func(n proxy.Notice) bool { return notice.Named(n.What).Ends&notice.ClientChanged != 0 }
 	isInTrouble := func(b proxy.Broker) bool { return b.Trouble != "" }
 	var v *scene
@@ -36,7 +36,8 @@ func (s *status) currentNotices() []Notice {
 	} else {
 		v = s.look(nil, false, time.Time{})
 	}
-	return merge(s.signs(v), false)
+	all := s.signs(v)
+	return merge(all, false), levelsNeedingAttention(v, all)
 }
 
 var verdictMetrics = []metric{{
@@ -49,6 +50,14 @@ var verdictMetrics = []metric{{
 				isCurrent = 1
 			}
 			emit(isCurrent, string(level))
+		}
+	},
+}, {
+	name: "needs_attention", kind: gauge, labels: []string{"level"},
+	help: "1 while a notice of this level needs a person, else 0. The levels are may_be_lost and not_protected. Unlike the verdict, it leaves out rules under observe, and duplicates that are over. While writes fail, not_protected is 0.",
+	values: func(r *reading, emit emitFunc) {
+		for _, level := range []notice.Level{notice.MayBeLost, notice.NotProtected} {
+			emit(oneIf(r.needsAttention[level]), string(level))
 		}
 	},
 }, {

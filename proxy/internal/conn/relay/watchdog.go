@@ -6,6 +6,7 @@ package relay
 func (s *Session) Watch(now int64, budgetAwaited, roomAwaited bool) {
 	s.watchBroker(now, budgetAwaited)
 	s.watchClient(now, roomAwaited)
+	s.client.NoteIfLeftForStore()
 	s.pipe.Writers().Watch(now)
 	s.pipe.NoteBacklog(s.pipe.HasStamped() && s.mayHideClose())
 	s.pace.Watch(s.socket, now)

@@ -139,6 +139,7 @@ type Stats struct {
 	Stored, Pending int
 	Dropped         uint64        // ids that were forgotten early, for lack of room
 	Whole           time.Duration // the real window: for how long no id was forgotten early; at most Config.Window
+	IsStarting      bool          // the shared store may know more than Whole, which this new process has not found out yet
 	Errors          uint64        // how often the journal of ids could not be written
 	Rules           uint32        // a checksum of the rules; 0 if there are none
 	Rebuilding      bool          // writes wait or fail, since ids are being read from their topics
@@ -168,8 +169,14 @@ func (k *Keys) Stats() Stats {
 	if isWhole {
 		stats.Whole = max(stats.Whole, read)
 	}
+	isNew := time.Since(time.UnixMilli(k.startedAt)) < startsWithin
+	isUnsure := stats.Whole == 0 || k.Rebuild && !isWhole && stats.Whole < k.Window
+	stats.IsStarting = k.Store != nil && isNew && isUnsure
 	return stats
 }
+
+// startsWithin limits Stats.IsStarting, since a topic may never be read.
+const startsWithin = time.Minute
 
 // Sweep forgets ids that are older than their window, and producers that have been idle for too long.
 // at is the current time. now is the same time on the proxy's coarse clock. Both now and idle are in seconds.

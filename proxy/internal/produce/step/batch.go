@@ -75,6 +75,8 @@ type Stamp struct {
 	Keyed    *keyed.Batch      // its ids, if it has a Rule
 	Location receipts.Location // set once the writer has stamped the batch
 	InSlot   bool              // it has gone into a slot in which ids are pending
+
+	HasLetters bool // it has waited for Kafka to store dead letters
 }
 
 // IsForWriter reports whether the stamping step has found that the batch can go to the writer, and has set its Place.

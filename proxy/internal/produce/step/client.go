@@ -161,8 +161,17 @@ func (c *Client) BeginStoreWait() (end func()) {
 	c.forStore.Add(1)
 	endCount := c.Counts().ForStore.Begin()
 	return func() {
+		c.NoteIfLeftForStore()
 		c.forStore.Add(-1)
 		endCount()
+	}
+}
+
+// NoteIfLeftForStore tells the status page if the client has gone while a write waits for the shared store. A client that
+// times out closes its connection.
+func (c *Client) NoteIfLeftForStore() {
+	if c.WaitsForStore() && c.Disconnected.Load() {
+		c.Counts().LeftForStore.Store(true)
 	}
 }
 

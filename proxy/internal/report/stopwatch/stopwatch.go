@@ -25,6 +25,7 @@ type Watch struct {
 	timed     *step.Request // the request that is being timed, or nil
 	read      int64         // when it was read
 	forwarded int64         // when it was handed to the upstream; 0 if it wasn't yet
+	isSpoilt  bool          // it has waited for dead letters, which is Kafka's time; so it is not counted
 
 	respondedAt int64 // when its response was read; used by the response goroutine
 
@@ -48,6 +49,7 @@ func (w *Watch) Queued(p *step.Request) {
 		w.timed = p
 		w.read = w.arrivedAt
 		w.forwarded = 0
+		w.isSpoilt = false
 		p.Timed = true
 	}
 }
@@ -70,11 +72,18 @@ func (w *Watch) Answer(c *clock.Clock, to *step.Request) {
 // Gathered records that the response to p waits to be written to the client. The caller holds the
 // session's mu and the outbox's lock.
 func (w *Watch) Gathered(p *step.Request) {
+	if w.timed == nil {
+		return
+	}
+	// Responses keep their order, so p is the timed request, or one that it has waited for.
+	for i := range p.Stamps {
+		w.isSpoilt = w.isSpoilt || p.Stamps[i].HasLetters
+	}
 	if w.timed != p {
 		return
 	}
 	w.timed = nil
-	if w.forwarded != 0 && w.respondedAt != 0 && w.queuedAt == 0 {
+	if !w.isSpoilt && w.forwarded != 0 && w.respondedAt != 0 && w.queuedAt == 0 {
 		w.before = time.Duration(w.forwarded - w.read)
 		w.queuedAt = w.respondedAt
 	}

@@ -1,0 +1,49 @@
+package telemetry
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+func TestWhatNeedsAttention(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	var observed, enforced proxy.RuleState
+	observed.Rule, enforced.Rule = &keyed.Rule{Observe: true}, &keyed.Rule{}
+	seen := func(k *notice.Kind, rule *proxy.RuleState, ago time.Duration) sign {
+		one := newSign(k, Subject{})
+		one.rule, one.last = rule, now.Add(-ago)
+		return one
+	}
+	trial, mixed := []proxy.RuleState{observed}, []proxy.RuleState{observed, enforced}
+	lost, unprotected := []notice.Level{notice.MayBeLost}, []notice.Level{notice.NotProtected}
+	for name, c := range map[string]struct {
+		rules []proxy.RuleState
+		signs []sign
+		want  []notice.Level
+	}{
+		"observed repeats":                  {mixed, []sign{seen(notice.RepeatsObserved, &observed, 0)}, nil},
+		"an observed retry counter":         {mixed, []sign{seen(notice.RetryCounter, &observed, 0)}, nil},
+		"a skipped retry counter":           {mixed, []sign{seen(notice.RetryCounter, &enforced, time.Hour)}, lost},
+		"conflicts from before observe":     {trial, []sign{seen(notice.OpenConflicts, &observed, 0)}, lost},
+		"a store that only a trial lacks":   {trial, []sign{seen(notice.StoreDownForwards, nil, 0)}, nil},
+		"a store that another rule lacks":   {mixed, []sign{seen(notice.StoreDownForwards, nil, 0)}, unprotected},
+		"retries stored twice, in a trial":  {trial, []sign{seen(notice.RetryToOtherPartition, &observed, 0)}, unprotected},
+		"retries stored twice, a while ago": {nil, []sign{seen(notice.RetryToOtherPartition, nil, 2*time.Minute)}, nil},
+		"a cause that is logged only once":  {mixed, []sign{seen(notice.StoreMayEvict, nil, time.Hour)}, unprotected},
+		"an outage hides no loss": {
+			mixed, []sign{seen(notice.KafkaSilent, nil, 0), seen(notice.ConflictsUncounted, nil, 0), seen(notice.OpenConflicts, &enforced, 0)},
+			[]notice.Level{notice.MayBeLost, notice.WritesFail},
+		},
+	} {
+		if got := slices.Sorted(maps.Keys(levelsNeedingAttention(&scene{now: now, rules: c.rules}, c.signs))); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
