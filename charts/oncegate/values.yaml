@@ -257,6 +257,8 @@ metrics:
   rules:
     # whether to create a PrometheusRule with alerts
     enabled: false
+    # whether to add the detailed alerts, most of which fire for each pod, to the five pages
+    details: true
     # the address of your copy of the runbook; alerts add their anchors
     runbookUrl: ""
     # labels by which Prometheus selects it

@@ -425,7 +425,7 @@ tests:
           - exp_labels: {severity: warning, namespace: pay}
             exp_annotations:
               summary: Oncegate adds 95ms or more to 1% of the batches in pay
-              description: The sidecar has too little CPU, or its memory budget is used up.
+              description: Oncegate has too little CPU, its memory budget is used up, or the shared store is slow. Under a rule, batches also wait for each other while Kafka is slow.
 
   - name: a certificate is not replaced
     interval: 1m
@@ -445,3 +445,38 @@ tests:
             exp_annotations:
               summary: The certificate of oncegate/a expires in 22h 0m 0s
               description: It should have been replaced long ago. Once it has expired, pods that ask for a sidecar are refused. The injector's log says why.
+
+  - name: the store fails for a moment; the last pod is replaced right then
+    interval: 1m
+    input_series:
+      - series: oncegate_keys_store_errors_total{namespace="pay", pod="a"}
+        values: 0x4 2x9
+      - series: oncegate_keys_store_errors_total{namespace="pay", pod="b"}
+        values: 0x4 2 stale
+    alert_rule_test:
+      - alertname: OncegateKeyStoreFails
+        eval_time: 7m
+      - alertname: OncegateKeyStoreFails
+        eval_time: 8m
+
+  - name: a restarted sidecar gets its ids back
+    interval: 1m
+    input_series:
+      - series: oncegate_keys_window_seconds{namespace="pay", pod="a"}
+        values: 86400x4 60 86400x9
+    alert_rule_test:
+      - alertname: OncegateKeysLost
+        eval_time: 6m
+
+  - name: a conflict is decided, and its pod replaced
+    interval: 1m
+    input_series:
+      - series: oncegate_open_conflicts{namespace="pay", pod="a", rule="payments json:id"}
+        values: 0 0 1 0 stale
+      - series: oncegate_rule_conflicts_total{namespace="pay", pod="a", rule="payments json:id"}
+        values: 0 0 1 1 stale
+      - series: oncegate_keys_reused_total{namespace="pay", pod="a"}
+        values: 0 0 1 1 stale
+    alert_rule_test:
+      - alertname: OncegateKeysReused
+        eval_time: 6m

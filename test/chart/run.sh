@@ -118,9 +118,9 @@ grep -qE '^Tests: +[1-9][0-9]* passed' "$out/unit" || fail "no unit test ran"
 
 echo "== alerts"
 "$tools/promtool" check rules "$chart/files/rules.yaml"
-"$tools/promtool" test rules rules_test.yaml
+"$tools/promtool" test rules rules_test.yaml pages_test.yaml
 sed -n 's/.*- alert: //p' "$chart/files/rules.yaml" | while read -r alert; do
-  grep -q "alertname: $alert\$" rules_test.yaml || fail "no test for $alert"
+  grep -q "alertname: $alert\$" rules_test.yaml pages_test.yaml || fail "no test for $alert"
 done
 
 echo "== dashboard"

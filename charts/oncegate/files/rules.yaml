@@ -1,5 +1,5 @@
-# Alerts about problems that need a person. test/chart/rules_test.yaml tests that each
-# fires when it should, and only then.
+# Oncegate's alerts. The group oncegate-pages, at the end, is enough for somebody on call. The
+# group oncegate has the details, mostly for each pod. docs/runbook.md says what to do.
 groups:
   - name: oncegate
     rules:
@@ -86,7 +86,10 @@ groups:
           description: A message that comes again later than oncegate_keys_window_seconds is stored twice. Raise IDEMPOTENCY_BYTES.
       - alert: OncegateKeysLost
         expr: |
-          sum by (namespace, pod) (resets(oncegate_keys_window_seconds[15m])) > 0
+          sum by (namespace, pod) (
+            resets(oncegate_keys_window_seconds[15m])
+              and oncegate_keys_window_seconds < max_over_time(oncegate_keys_window_seconds[15m])
+          ) > 0
             unless sum by (namespace, pod) (increase(oncegate_keys_dropped_total[15m]) + increase(oncegate_keys_store_errors_total[15m])) > 0
         labels:
           severity: warning
@@ -110,9 +113,10 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has stored messages without checking their keys"
           description: They may be stored twice. The shared store was down, or Oncegate could not find their first attempt in the topic. The log says why.
+      # The errors rise for as long as the store is down. irate looks only at the last two scrapes.
       - alert: OncegateKeyStoreFails
         expr: |
-          sum by (namespace, pod) (increase(oncegate_keys_store_errors_total[5m])) > 0
+          sum by (namespace, pod) (irate(oncegate_keys_store_errors_total[5m]) and oncegate_keys_store_errors_total) > 0
         for: 2m
         labels:
           severity: critical
@@ -145,12 +149,14 @@ groups:
           summary: "Conflicts of the rule {{ $labels.rule }} in {{ $labels.namespace }} wait for a decision: {{ $value }}"
           description: These messages were acknowledged and not stored, since their id was known. Run 'oncegate check kafka' in the Oncegate container of any pod with this rule. It names the next command. The alert ends with the last decision.
       # It leaves out a pod whose conflicts are all of rules that OncegateOpenConflicts covers.
+      # The counters of a pod that is gone stay in the range, so its gauge must stay, too.
       - alert: OncegateKeysReused
         expr: |
           sum by (namespace, pod) (increase(oncegate_keys_reused_total[15m])) > 0
             unless on (namespace, pod) (
-              oncegate_open_conflicts unless on (namespace, pod) (
-                increase(oncegate_rule_conflicts_total[15m]) > 0 unless on (namespace, pod, rule) oncegate_open_conflicts
+              last_over_time(oncegate_open_conflicts[15m]) unless on (namespace, pod) (
+                increase(oncegate_rule_conflicts_total[15m]) > 0
+                  unless on (namespace, pod, rule) last_over_time(oncegate_open_conflicts[15m])
               )
             )
         labels:
@@ -191,7 +197,7 @@ groups:
           severity: warning
         annotations:
           summary: "Oncegate adds {{ $value | humanizeDuration }} or more to 1% of the batches in {{ $labels.namespace }}"
-          description: The sidecar has too little CPU, or its memory budget is used up.
+          description: Oncegate has too little CPU, its memory budget is used up, or the shared store is slow. Under a rule, batches also wait for each other while Kafka is slow.
       - alert: OncegateInjectorCertificateExpires
         expr: oncegate_injector_certificate_expiry_timestamp_seconds - time() < 604800
         for: 1h
@@ -200,3 +206,80 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.namespace }}/{{ $labels.pod }} expires in {{ $value | humanizeDuration }}"
           description: It should have been replaced long ago. Once it has expired, pods that ask for a sidecar are refused. The injector's log says why.
+
+  # Each page fires once for a namespace, and its value is the number of pods.
+  #
+  # The first three count a pod that is in trouble now, was so for most of three minutes, and is at
+  # least two minutes old. With `for`, the short troubles of many pods in a rollout would add up.
+  #
+  # Sidecars of older releases lack oncegate_needs_attention. Their verdict stands in for it.
+  - name: oncegate-pages
+    rules:
+      - alert: OncegateDown
+        expr: |
+          count by (namespace) (
+            up{container="oncegate"} == 0
+              and avg_over_time(up{container="oncegate"}[3m]) < 0.3
+              and up{container="oncegate"} offset 2m
+          )
+        labels:
+          severity: critical
+          page: "true"
+        annotations:
+          summary: "Oncegates in {{ $labels.namespace }} that don't answer: {{ $value }}"
+          description: Their applications can't write to Kafka. The query up{container="oncegate"} == 0 names the pods. Look at their events, and at the log of the last run.
+      - alert: OncegateWritesFail
+        expr: |
+          count by (namespace) (
+            oncegate_verdict{level="writes_fail"} == 1
+              and avg_over_time(oncegate_verdict{level="writes_fail"}[3m]) > 0.7
+              and oncegate_verdict{level="writes_fail"} offset 2m
+          )
+        labels:
+          severity: critical
+          page: "true"
+        annotations:
+          summary: "Pods in {{ $labels.namespace }} whose writes fail: {{ $value }}"
+          description: Producers wait or get errors. Often Kafka or the shared store is down. The status page and the log of each pod name the cause.
+      - alert: OncegatePodsNotProtected
+        expr: |
+          count by (namespace) (
+            (oncegate_needs_attention{level="not_protected"} or oncegate_verdict{level="not_protected"}) == 1
+              and (
+                avg_over_time(oncegate_needs_attention{level="not_protected"}[3m])
+                  or avg_over_time(oncegate_verdict{level="not_protected"}[3m])
+              ) > 0.7
+              and oncegate_verdict{level="not_protected"} offset 2m
+          )
+        labels:
+          severity: warning
+          page: "true"
+        annotations:
+          summary: "Pods in {{ $labels.namespace }} that are not protected: {{ $value }}"
+          description: Writes succeed, but messages can be stored twice. The status page and the log of each pod say why, and what to do.
+      - alert: OncegateMessagesMayBeLost
+        expr: |
+          count by (namespace) (
+            (oncegate_needs_attention{level="may_be_lost"} or oncegate_verdict{level="may_be_lost"}) == 1
+          )
+        for: 1m
+        labels:
+          severity: critical
+          page: "true"
+        annotations:
+          summary: "Pods in {{ $labels.namespace }} that say that messages may be lost: {{ $value }}"
+          description: Messages were acknowledged, and may be missing in their topic. Often a skipped conflict waits for a decision. Read the status page of such a pod before you replace it.
+      - alert: OncegateRunningOut
+        expr: |
+          count by (namespace) (
+            oncegate_keys_store_memory_ratio >= 0.8
+              or (irate(oncegate_journal_errors_total[5m]) > 0 and oncegate_journal_errors_total)
+              or oncegate_injector_certificate_expiry_timestamp_seconds - time() < 604800
+          )
+        for: 2m
+        labels:
+          severity: warning
+          page: "true"
+        annotations:
+          summary: "Pods in {{ $labels.namespace }} for which something runs out: {{ $value }}"
+          description: The shared store is 80% full, STATE_DIR can't be written, or the injector's certificate expires within a week.

@@ -73,6 +73,27 @@ tests:
           path: spec.groups[0].rules[0].annotations.runbook_url
           value: https://git.example.com/oncegate/docs/runbook.md#oncegateupstreamdown
 
+  - it: has the details and the pages
+    template: metrics/rules.yaml
+    set:
+      metrics.rules.enabled: true
+    asserts:
+      - lengthEqual:
+          path: spec.groups
+          count: 2
+
+  - it: has only the pages if the details are off
+    template: metrics/rules.yaml
+    set:
+      metrics.rules: {enabled: true, details: false, runbookUrl: "https://git.example.com/runbook.md"}
+    asserts:
+      - lengthEqual:
+          path: spec.groups
+          count: 1
+      - equal:
+          path: spec.groups[0].rules[0].annotations.runbook_url
+          value: https://git.example.com/runbook.md#oncegatedown
+
   - it: has a dashboard that Grafana finds
     template: metrics/dashboard.yaml
     set:

@@ -11,6 +11,14 @@ metadata:
     {{- end }}
 spec:
   {{- $rules := .Files.Get "files/rules.yaml" | fromYaml }}
+  {{- /* The value is missing after --reuse-values. */}}
+  {{- if eq (toString .Values.metrics.rules.details) "false" }}
+  {{- $pages := list }}
+  {{- range $rules.groups }}
+  {{- if eq .name "oncegate-pages" }}{{ $pages = append $pages . }}{{ end }}
+  {{- end }}
+  {{- $_ := set $rules "groups" $pages }}
+  {{- end }}
   {{- with $page := .Values.metrics.rules.runbookUrl }}
   {{- range $rules.groups }}
   {{- range .rules }}
