@@ -3,7 +3,7 @@
 ## Before a release
 
 # The first one only computes. It runs beside the others.
-RELEASE_STAGES := simulate defaults pods kills chaos soak clients stores security old-kafka long fuzz vulncheck
+RELEASE_STAGES := simulate defaults pods kills chaos soak clients stores alerts security old-kafka long fuzz vulncheck
 
 release-check: more-tools ## all stages below, in up to three hours; goes on where it has stopped; needs root (STAGES: only these)
 	@$(GO) run ./test/releasecheck -only "$(STAGES)" -beside $(firstword $(RELEASE_STAGES)) $(RELEASE_STAGES)
@@ -12,7 +12,7 @@ release-check: more-tools ## all stages below, in up to three hours; goes on whe
 release-stages: $(RELEASE_STAGES)
 
 # These stages test the binary as it is released. `make pods` builds its image with the same script.
-WITH_BINARY := long old-kafka kills stores security clients chaos soak defaults recipes
+WITH_BINARY := long old-kafka kills stores alerts security clients chaos soak defaults recipes
 $(WITH_BINARY): export ONCEGATE_TEST_BINARY := $(CURDIR)/bin/released/oncegate
 $(WITH_BINARY): released-binary
 released-binary:
@@ -52,6 +52,9 @@ stores: ## ids in each of STORES, whose masters die, hang or lose ids; installs 
 		$(LONG) -run TestFilling ./proxy/test/keys || code=1; \
 		$(LONG) -run 'TestKeys(OutliveKills|AtEachStep)/^(shared|emptied)' ./test/e2e || code=1; \
 	done; exit $$code
+
+alerts: ## the chart's alerts and dashboard in a real Prometheus, during incidents that run side by side; 7 minutes
+	$(LONG) ./test/alerts -full
 
 security: ## each way to log in, on either side, with right, wrong, expired and replaced secrets
 	$(LONG) -run TestRealKafka ./test/security -full
