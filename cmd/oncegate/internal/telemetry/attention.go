@@ -33,6 +33,9 @@ func (s *sign) needsAttention(v *scene) bool {
 	switch {
 	case s.isPast:
 		return false
+	case s.kind == notice.FillingBehind:
+		// Any backlog causes this, and it takes a second fault to make a duplicate. Reading that fails has another notice.
+		return false
 	case s.level == notice.MayBeLost:
 		// A loss stays until somebody mends it. One that outlasts a change of the rule may be from a time with enforce.
 		return !s.isOnlyObserved(v) || s.kind.Ends&notice.RuleChanged == 0

@@ -28,15 +28,16 @@ func TestWhatNeedsAttention(t *testing.T) {
 		signs []sign
 		want  []notice.Level
 	}{
-		"observed repeats":                  {mixed, []sign{seen(notice.RepeatsObserved, &observed, 0)}, nil},
-		"an observed retry counter":         {mixed, []sign{seen(notice.RetryCounter, &observed, 0)}, nil},
-		"a skipped retry counter":           {mixed, []sign{seen(notice.RetryCounter, &enforced, time.Hour)}, lost},
-		"conflicts from before observe":     {trial, []sign{seen(notice.OpenConflicts, &observed, 0)}, lost},
-		"a store that only a trial lacks":   {trial, []sign{seen(notice.StoreDownForwards, nil, 0)}, nil},
-		"a store that another rule lacks":   {mixed, []sign{seen(notice.StoreDownForwards, nil, 0)}, unprotected},
-		"retries stored twice, in a trial":  {trial, []sign{seen(notice.RetryToOtherPartition, &observed, 0)}, unprotected},
-		"retries stored twice, a while ago": {nil, []sign{seen(notice.RetryToOtherPartition, nil, 2*time.Minute)}, nil},
-		"a cause that is logged only once":  {mixed, []sign{seen(notice.StoreMayEvict, nil, time.Hour)}, unprotected},
+		"observed repeats":                   {mixed, []sign{seen(notice.RepeatsObserved, &observed, 0)}, nil},
+		"an observed retry counter":          {mixed, []sign{seen(notice.RetryCounter, &observed, 0)}, nil},
+		"a skipped retry counter":            {mixed, []sign{seen(notice.RetryCounter, &enforced, time.Hour)}, lost},
+		"conflicts from before observe":      {trial, []sign{seen(notice.OpenConflicts, &observed, 0)}, lost},
+		"a store that only a trial lacks":    {trial, []sign{seen(notice.StoreDownForwards, nil, 0)}, nil},
+		"a store that another rule lacks":    {mixed, []sign{seen(notice.StoreDownForwards, nil, 0)}, unprotected},
+		"retries stored twice, in a trial":   {trial, []sign{seen(notice.RetryToOtherPartition, &observed, 0)}, unprotected},
+		"retries stored twice, a while ago":  {nil, []sign{seen(notice.RetryToOtherPartition, nil, 2*time.Minute)}, nil},
+		"a cause that is logged only once":   {mixed, []sign{seen(notice.StoreMayEvict, nil, time.Hour)}, unprotected},
+		"reading that lags behind a backlog": {mixed, []sign{seen(notice.FillingBehind, &enforced, 0)}, nil},
 		"an outage hides no loss": {
 			mixed, []sign{seen(notice.KafkaSilent, nil, 0), seen(notice.ConflictsUncounted, nil, 0), seen(notice.OpenConflicts, &enforced, 0)},
 			[]notice.Level{notice.MayBeLost, notice.WritesFail},

@@ -73,11 +73,10 @@ type Step struct {
 	report   reporter
 
 	// Only the goroutine that reads the requests uses these.
-	view           *step.View // the request that is being decided on
-	ask            *ask.Broker
-	rules          ruleChooser
-	policyRefused  map[[16]byte]bool // the topics whose cleanup.policy the client's own user may not see
-	hasAcks0Notice bool
+	view          *step.View // the request that is being decided on
+	ask           *ask.Broker
+	rules         ruleChooser
+	policyRefused map[[16]byte]bool // the topics whose cleanup.policy the client's own user may not see
 
 	claimFailed atomic.Bool // the last lookup has failed; see waitsForStore
 	jobCount    atomic.Uint64
@@ -162,8 +161,7 @@ func (s *Step) ReadIDs(p *step.Request) error {
 		case kb != nil:
 			s.meetProducer(kb)
 		}
-		if kb != nil && p.Acks0 && !s.hasAcks0Notice {
-			s.hasAcks0Notice = true
+		if kb != nil && p.Acks0 { // each time, so that the notice lasts as long as its cause
 			s.client.NoticeOnce(notices.Notice{Kind: notice.Acks0IsWeaker})
 		}
 		if kb == nil || err != nil {
