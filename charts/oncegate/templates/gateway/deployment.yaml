@@ -63,6 +63,11 @@ metadata:
 spec:
   {{- if not $gateway.autoscaling.enabled }}
   replicas: {{ $gateway.replicas }}
+  {{- else }}
+  {{- /* If an upgrade removed the field, Kubernetes would set it to 1. */}}
+  {{- with lookup "apps/v1" "Deployment" .Release.Namespace $name }}
+  replicas: {{ .spec.replicas }}
+  {{- end }}
   {{- end }}
   selector:
     matchLabels:

@@ -232,10 +232,11 @@ func bootstrap(p *pod, w *podOptions, settings map[string]string, first int) (pa
 	}
 	address := net.JoinHostPort(host, strconv.Itoa(port))
 	variables := 0
-	set := func(path string, containers []container, from int) {
+	set := func(path string, containers []container, from int, areInit bool) {
 		for i := from; i < len(containers); i++ {
 			c := &containers[i]
-			if len(w.containers) > 0 && !w.containers[c.Name] || c.RestartPolicy == "Always" && !w.containers[c.Name] {
+			isSidecar := areInit && c.RestartPolicy == "Always" // an ordinary container may have that policy, too
+			if (len(w.containers) > 0 || isSidecar) && !w.containers[c.Name] {
 				continue
 			}
 			variables += len(w.bootstrap)
@@ -244,8 +245,8 @@ func bootstrap(p *pod, w *podOptions, settings map[string]string, first int) (pa
 			}
 		}
 	}
-	set("/spec/containers", p.Spec.Containers, 0)
-	set("/spec/initContainers", p.Spec.InitContainers, first)
+	set("/spec/containers", p.Spec.Containers, 0, false)
+	set("/spec/initContainers", p.Spec.InitContainers, first, true)
 	if variables > maxVariables {
 		return nil, fmt.Errorf("annotation %s would set %d variables, more than %d: name fewer, or choose containers with %s", annotationEnv, variables, maxVariables, annotationFor)
 	}

@@ -168,6 +168,9 @@ func (s *template) resourcesFor(p *pod, w *podOptions) (all map[string]bounds, w
 		// A pod with pod-level resources is refused if its containers ask for more.
 		if p.Spec.Resources.of(name) == (bounds{}) {
 			b = bounds{cmp.Or(b.request, s.amount("requests", name)), cmp.Or(b.limit, s.amount("limits", name))}
+		} else if b.limit != "" && b.request == "" {
+			// Kubernetes would request the whole limit. But it may have set the pod's request to the sum of the other containers already.
+			b.request = "0"
 		}
 		largest := slices.MaxFunc([]amount{wanted.request, wanted.limit}, amount.compare)
 		if whole := p.Spec.Resources.of(name).limit; whole.above("0") && largest.above(whole) {
