@@ -42,6 +42,9 @@ func storeConfig(cfg *config.Config, log *zap.Logger) (shared keystore.Config, e
 		Window:    cfg.IdempotencyWindow,
 		Bytes:     int64(cfg.IdempotencyBytes),
 		Log:       log,
+
+		SentinelUser:     store.Sentinel.User,
+		SentinelPassword: setup.Secret(store.Sentinel.Password, store.Sentinel.PasswordFile),
 	}
 	if store.TLS {
 		shared.TLS = certs.NewClient("IDEMPOTENCY_STORE_TLS", cfg.StoreCerts(), log)

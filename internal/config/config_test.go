@@ -154,7 +154,8 @@ func TestKeyStore(t *testing.T) {
 		{"redis://a:1 IDEMPOTENCY_REBUILD=on", "{[a:1] false false  0}"},
 	} {
 		cfg, _, err := Load(strings.Fields("UPSTREAM_BROKERS=a:1 IDEMPOTENCY_STORE=" + c.set))
-		if got := fmt.Sprint(cfg.IdempotencyStore); c.want != "" && (err != nil || got != c.want) {
+		s := cfg.IdempotencyStore
+		if got := fmt.Sprintf("{%v %t %t %s %d}", s.Addresses, s.TLS, s.Cluster, s.Master, s.Database); c.want != "" && (err != nil || got != c.want) {
 			t.Errorf("%s: %s, %v", c.set, got, err)
 		}
 		if faults, _ := err.(Faults); c.want == "" && (len(faults) != 1 || strings.Contains(err.Error(), "secret")) {

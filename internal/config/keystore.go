@@ -25,6 +25,7 @@ type KeyStore struct {
 	Cluster   bool
 	Master    string
 	Database  int
+	Sentinel  SentinelLogin
 }
 
 // storeScheme matches the schemes that clients of Redis and Valkey use.
@@ -39,7 +40,7 @@ func (k *KeyStore) read(given string, ignored func(why string)) error {
 	if strings.EqualFold(text, "memory") {
 		return nil
 	}
-	if hasLogin.MatchString(text) {
+	if hasLogin.MatchString(sentinelOption.ReplaceAllString(text, "")) {
 		return errors.New("user and password have settings of their own")
 	}
 	scheme, rest, hasScheme := strings.Cut(text, "://")
@@ -62,6 +63,9 @@ func (k *KeyStore) read(given string, ignored func(why string)) error {
 	hosts, database, _ := strings.Cut(rest, "/")
 	database, err := k.readOptions(query, strings.TrimRight(database, "/,"), ignored)
 	if err != nil {
+		return err
+	}
+	if err := k.Sentinel.check(k.Master); err != nil {
 		return err
 	}
 	defaultPort := 6379
@@ -100,6 +104,9 @@ func (k *KeyStore) readOptions(query, database string, ignored func(string)) (st
 	var tls []bool
 	for given := range options {
 		value := options.Get(given)
+		if k.Sentinel.set(given, value) {
+			continue
+		}
 		switch name, _ := input.Word(given, "master", "master_name", "sentinelMasterId", "cluster", "tls", "ssl", "db"); name {
 		case "":
 			return "", input.Doubtf("%q is not an option: there are master=NAME and cluster=on", given)
@@ -152,7 +159,7 @@ func (k KeyStore) text() string {
 	}
 	switch {
 	case k.Master != "":
-		text += "?master=" + url.QueryEscape(k.Master)
+		text += "?master=" + url.QueryEscape(k.Master) + k.Sentinel.text()
 	case k.Cluster && len(k.Addresses) == 1:
 		text += "?cluster=on"
 	}
@@ -162,6 +169,10 @@ func (k KeyStore) text() string {
 // storeFaults checks the settings of the shared store against each other.
 func (c *Config) storeFaults(values map[string]string) (faults Faults) {
 	const store = "IDEMPOTENCY_STORE"
+	shown := values[store]
+	if find(store).mayBeSecret(shown) {
+		shown = redacted
+	}
 	for i := range settings {
 		name := settings[i].name
 		part, ok := strings.CutPrefix(name, store+"_")
@@ -170,7 +181,7 @@ func (c *Config) storeFaults(values map[string]string) (faults Faults) {
 		case c.IdempotencyStore.Addresses == nil:
 			faults = append(faults, fmt.Sprintf("%s is set, but %s is not: Oncegate keeps the ids itself", name, store))
 		case strings.HasPrefix(part, "TLS_") && !c.IdempotencyStore.TLS:
-			faults = append(faults, fmt.Sprintf("%s is set, but %s=%s is not encrypted: use rediss://", name, store, values[store]))
+			faults = append(faults, fmt.Sprintf("%s is set, but %s=%s is not encrypted: use rediss://", name, store, shown))
 		}
 	}
 	if (values[store+"_TLS_CERT_FILE"] == "") != (values[store+"_TLS_KEY_FILE"] == "") {

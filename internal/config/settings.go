@@ -126,7 +126,9 @@ func (s *setting) mayBeSecret(value string) bool {
 	switch s.field.Type {
 	case reflect.TypeFor[Secret]():
 		return true
-	case reflect.TypeFor[KeyStore](), reflect.TypeFor[Addresses]():
+	case reflect.TypeFor[KeyStore]():
+		return storeHasSecret(value)
+	case reflect.TypeFor[Addresses]():
 		return hasLogin.MatchString(value)
 	case reflect.TypeFor[URLs]():
 		return strings.ContainsAny(value, "@?#")
@@ -151,7 +153,11 @@ func (s *setting) fault(value string, cause error) string {
 	if s.mayBeSecret(value) {
 		text = fmt.Sprintf("%s can't be used: it must be %s", s.name, s.accepted())
 		known = known && (s.isPath() || cause == errLoginLine || cause == errOnlyComment) // other causes quote the value
-		if s.field.Type == reflect.TypeFor[KeyStore]() {
+		switch {
+		case s.field.Type != reflect.TypeFor[KeyStore]():
+		case sentinelSecret.MatchString(value):
+			text += "; only Sentinels have one there: write ?master=NAME&sentinel_password=PASSWORD, and percent-encode it"
+		default:
 			text += fmt.Sprintf("; move the login to %s_USER and %[1]s_PASSWORD", s.name)
 		}
 	}

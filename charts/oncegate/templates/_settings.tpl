@@ -41,7 +41,10 @@ Other secrets can work, and only get a warning in the notes.
 {{- else if eq .name "UPSTREAM_SASL_TOKEN_URL" }}
 {{- $login = `://[^\s/?]*@|://[^\s/:\[]*:[0-9]*[^0-9/?\s]\S*@` }}
 {{- end }}
-{{- if regexMatch $login .text }}
+{{- if and (eq .name "IDEMPOTENCY_STORE") (regexMatch `(?i)sentinel[_-]?password=` .text) }}
+{{- fail "settings.IDEMPOTENCY_STORE has the Sentinels' password, which would be readable in a ConfigMap and in pods: mount it from a Secret, and write sentinel_password_file=PATH" }}
+{{- end }}
+{{- if regexMatch $login (regexReplaceAll `(?i)sentinel[_-]?password[_-]?file=` .text "") }}
 {{- $own := dict "SCHEMA_REGISTRY_URL" "SCHEMA_REGISTRY_PASSWORD" "IDEMPOTENCY_STORE" "IDEMPOTENCY_STORE_PASSWORD" "UPSTREAM_BROKERS" "UPSTREAM_SASL_PASSWORD" "UPSTREAM_SASL_TOKEN_URL" "UPSTREAM_SASL_CLIENT_SECRET" }}
 {{- fail (printf "settings.%s has a login, which would be readable in a ConfigMap and in pods: put %s into a Secret, and %s" .name (get $own .name | default .name) (include "oncegate.nameSecret" .)) }}
 {{- end }}
@@ -53,7 +56,7 @@ name that Secret in gateway.settingsFrom.secrets or sidecar.settingsFrom.secrets
 
 {{- /* Matches a text with a password inside. */ -}}
 {{- define "oncegate.loginPattern" -}}
-(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s-])(pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=
+(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s-])((sentinel_?)?pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=
 {{- end }}
 
 {{- /* A setting as Oncegate reads it, for comparing: in lower case, without spaces, quotes and a comment. */ -}}

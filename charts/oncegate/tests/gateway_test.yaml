@@ -86,6 +86,35 @@ tests:
       - notExists:
           path: spec.replicas
 
+  - it: keeps the pods that run when autoscaling is switched on
+    template: gateway/deployment.yaml
+    set:
+      injector.enabled: false
+      gateway.autoscaling.enabled: true
+    kubernetesProvider:
+      scheme:
+        apps/v1/Deployment:
+          gvr: {group: apps, version: v1, resource: deployments}
+          namespaced: true
+      objects:
+        - apiVersion: apps/v1
+          kind: Deployment
+          metadata: {name: release-oncegate-gateway, namespace: there}
+          spec: {replicas: 5.0} # the fake API server takes no integers
+    asserts:
+      - equal:
+          path: spec.replicas
+          value: 5
+
+  - it: takes the Sentinels' password as a file
+    template: gateway/deployment.yaml
+    set:
+      gateway.settings.IDEMPOTENCY_STORE: redis://sentinel:26379?master=main&sentinel_password_file=/etc/oncegate/sentinel
+    asserts:
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: {name: IDEMPOTENCY_STORE, value: "redis://sentinel:26379?master=main&sentinel_password_file=/etc/oncegate/sentinel"}
+
   - it: scales automatically if asked to
     template: gateway/availability.yaml
     documentIndex: 1

@@ -16,7 +16,6 @@ import (
 	"fmt"
 	"math"
 	"net"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,6 +38,10 @@ type Config struct {
 	TLS      *certs.Client // nil for plaintext
 	User     string
 	Password func() (string, error) // called for each connection; nil for none
+
+	// The login of the Sentinels. If SentinelPassword is nil, they get User and Password.
+	SentinelUser     string
+	SentinelPassword func() (string, error)
 
 	Window    time.Duration // how long an id is kept after its record was stored, unless its rule says otherwise
 	Bytes     int64         // memory for ids that are known to be stored
@@ -186,16 +189,14 @@ func (s *backend) credentials(context.Context) (user, password string, err error
 // examine refuses a server that is not safe for ids. It returns its INFO, or nil for a Sentinel.
 func (s *backend) examine(ctx context.Context, conn *redis.Conn) (map[string]string, error) {
 	text, err := conn.Info(ctx).Result()
-	if err != nil && s.cfg.Master != "" && strings.HasPrefix(err.Error(), "NOAUTH") {
-		// A Sentinel. The library logs in only to the servers that it names.
-		user, password, _ := s.credentials(ctx)
-		if user == "" {
-			user = "default"
+	if s.cfg.Master != "" && needsLogin(err) { // the library logs in only to the servers that a Sentinel names
+		if err := s.logInToSentinel(ctx, conn); err != nil {
+			return nil, err
 		}
-		err = conn.AuthACL(ctx, user, password).Err()
-		if err == nil {
-			text, err = conn.Info(ctx).Result()
-		}
+		text, err = conn.Info(ctx).Result()
+	}
+	if s.cfg.Master != "" && isReply(err) && s.isSentinel(ctx, conn) { // Redis' manual gives its clients no right to INFO
+		return nil, nil
 	}
 	if err != nil {
 		return nil, err

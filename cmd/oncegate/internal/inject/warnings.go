@@ -47,7 +47,7 @@ func podWarnings(p *pod, settings map[string]string, admin int) (all []string) {
 // The chart looks for the same names and values. A password may be inside a URL, or a JAAS line.
 var (
 	secretName   = regexp.MustCompile(`(PASSWORD|PASSWD|PASSPHRASE|SECRET|SECRET_(ACCESS_)?KEY|API_KEY|PRIVATE_KEY|TOKEN)$`)
-	secretInside = regexp.MustCompile(`(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s])(pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=`)
+	secretInside = regexp.MustCompile(`(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s])((sentinel[_-]?)?pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=`)
 )
 
 // annotationWarnings returns warnings about annotations that can work, but are probably mistakes.
