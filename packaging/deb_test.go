@@ -37,7 +37,6 @@ func TestDebianPackage(t *testing.T) {
 	output(t, "sh", "-c", `cd "$0" && md5sum --check DEBIAN/md5sums`, root)
 	for path, want := range map[string]os.FileMode{
 		"etc/default/oncegate": 0o640, "usr/bin/oncegate": 0o755, "usr/share/doc/oncegate/README.md": 0o644,
-		"usr/share/doc/oncegate/charts/oncegate/files/rules.yaml": 0o644, "usr/share/doc/oncegate/charts/oncegate/files/dashboard.json": 0o644,
 		"usr/share/doc/oncegate/licenses": 0o755, "DEBIAN/postinst": 0o755, "DEBIAN/prerm": 0o755,
 	} {
 		if info, err := os.Stat(filepath.Join(root, path)); err != nil {

@@ -16,6 +16,11 @@ func TestPackedManualHasNoDeadLinks(t *testing.T) {
 	if out, err := exec.Command(root+"packaging/manual.sh", folder).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	for _, name := range []string{"rules.yaml", "dashboard.json"} { // for users without Helm
+		if _, err := os.Stat(filepath.Join(folder, "charts/oncegate/files", name)); err != nil {
+			t.Error(err)
+		}
+	}
 	packed := slices.Clone(pages(t))
 	for i, p := range packed {
 		text, err := os.ReadFile(filepath.Join(folder, p.path))
