@@ -117,6 +117,16 @@ func TestToolsReadOnlyWhatARecentConflictNeeds(t *testing.T) {
 	}
 }
 
+func TestAnOldOpenConflictDoesNotSlowDownAnotherDecision(t *testing.T) {
+	l := newLongTopic(t)
+	l.store(sentPayment("a", "1", 5, 0), sentPayment("a", "1", 88, 2))
+	l.skip(letterOf(sentPayment("old0-7", "1", 99, 3*lastWeek), 7, true))
+	l.skip(letterOf(sentPayment("a", "1", 99, 1), oldPayments, true), letterOf(sentPayment("a", "1", 88, 2), oldPayments, true))
+	if lowest, _ := l.run(restoreLetter+"0/1 --dismiss", 0, "the topic had them already: 1", "open conflicts of payments: 1"); lowest < oldPayments-1 {
+		t.Errorf("it has read from offset %d", lowest)
+	}
+}
+
 // A copy that was put back keeps its timestamp, and may lie in another partition than its original. Each of these signs must make
 // restore read far enough to see it.
 func TestACopyThatWasPutBackIsFoundHoweverOldItIs(t *testing.T) {
@@ -125,6 +135,10 @@ func TestACopyThatWasPutBackIsFoundHoweverOldItIs(t *testing.T) {
 		"an earlier letter of the conflict": func(l *longTopic) {
 			l.store(sentPayment("a", "1", 5, 0))
 			l.skip(letterOf(retry, oldPayments, true), letterOf(oldCopy, oldPayments, true))
+		},
+		"an earlier letter without a mark": func(l *longTopic) {
+			l.store(sentPayment("a", "1", 5, 0))
+			l.skip(letterOf(retry, oldPayments, true), letterOf(oldCopy, oldPayments, false))
 		},
 		"an original with an old timestamp": func(l *longTopic) {
 			l.store(sentPayment("a", "1", 5, 3*lastWeek))
@@ -166,7 +180,11 @@ func (l *longTopic) replay(count int) {
 	l.store(all...)
 	all[count-1] = sentPayment(fmt.Sprint("new-", count-1), "1", 99, 1)
 	for i := range all {
-		all[i] = letterOf(all[i], oldPayments+i, false)
+		first := oldPayments + i
+		if i%3 == 1 { // it was sent together with its original
+			first = -1
+		}
+		all[i] = letterOf(all[i], first, false)
 	}
 	l.skip(all...)
 }

@@ -40,15 +40,16 @@ func newShop(t *testing.T, c *kafka.Cluster, name string, old, recent, repeats i
 	s.env = strings.Fields(fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d LISTEN_ADDRESS=127.0.0.1:%d BROKER_LISTEN_BASE=%d BROKER_LISTEN_COUNT=4", port, port+1, port+2))
 	s.env = append(s.env, rule, "UPSTREAM_BROKERS="+c.Bootstrap()[0])
 	g := gate.Start(t, binary, c.Bootstrap(), "", rule, "IDEMPOTENCY_BYTES=256MiB")
-	s.pay(t, c.Bootstrap()[0], 0, old, 0, 72*time.Hour)
-	s.pay(t, g.Bootstrap(), old, recent, 0, time.Minute)
-	s.pay(t, g.Bootstrap(), old, repeats, 0, 0)
-	s.pay(t, g.Bootstrap(), old+recent-1, 1, 7, 0)
+	s.pay(t, c.Bootstrap()[0], 0, old, 0, 72*time.Hour, 1)
+	s.pay(t, g.Bootstrap(), old, repeats/2, 0, time.Minute, 2) // the letter of a repeat in the same batch names no offset
+	s.pay(t, g.Bootstrap(), old+repeats/2, recent-repeats/2, 0, time.Minute, 1)
+	s.pay(t, g.Bootstrap(), old+repeats/2, repeats/2, 0, 0, 1)
+	s.pay(t, g.Bootstrap(), old+recent-1, 1, 7, 0, 1)
 	return s
 }
 
 // pay sends payments of about 120 bytes. Each has its own amount, so that no other looks like a conflict's twin.
-func (s *shop) pay(t *testing.T, to string, first, count, surcharge int, age time.Duration) {
+func (s *shop) pay(t *testing.T, to string, first, count, surcharge int, age time.Duration, times int) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(to), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(64<<10))
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +59,9 @@ func (s *shop) pay(t *testing.T, to string, first, count, surcharge int, age tim
 	for id := first; id < first+count; id++ {
 		account := fmt.Sprint("acct-", id%5000)
 		value := fmt.Appendf(nil, `{"payment_id":"pay-%d","amount":%d,"account":%q,"currency":"EUR","reference":"invoice %[1]d"}`, id, 10*id+surcharge, account)
-		client.Produce(t.Context(), &kgo.Record{Topic: s.topic, Key: []byte(account), Value: value, Timestamp: time.Now().Add(-age)}, sent.Promise())
+		for range times {
+			client.Produce(t.Context(), &kgo.Record{Topic: s.topic, Key: []byte(account), Value: value, Timestamp: time.Now().Add(-age)}, sent.Promise())
+		}
 	}
 	if err := sent.Err(); err != nil {
 		t.Fatal(err)

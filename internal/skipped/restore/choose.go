@@ -166,6 +166,13 @@ func (c *chooser) expect(m message) {
 	}
 }
 
+// watch registers a letter of which only has is asked. It gives no reason to read more of the topic.
+func (c *chooser) watch(m message) {
+	if m.hasID() {
+		c.isStored[m.id] = false
+	}
+}
+
 // remember registers a letter, also one that is too early to be selected.
 func (c *chooser) remember(m message) {
 	c.originals.expect(m)
@@ -217,13 +224,18 @@ func (c *chooser) stored(m message) {
 func (c *chooser) has(m message) bool { return m.isPlain || c.isStored[m.id] }
 
 // hasAll reports whether the ids of all letters are stored.
-func (c *chooser) hasAll() bool {
-	for _, isStored := range c.isStored {
-		if !isStored {
-			return false
+func (c *chooser) hasAll() bool { return !hasFalse(c.isStored) }
+
+// lacksConflicts reports whether an expected letter equals no message so far.
+func (c *chooser) lacksConflicts() bool { return hasFalse(c.hasCompared) }
+
+func hasFalse(set map[[2]uint64]bool) bool {
+	for _, value := range set {
+		if !value {
+			return true
 		}
 	}
-	return true
+	return false
 }
 
 // earliestRival returns the lowest timestamp of the messages that share their id with a conflict that the topic seems to lack.
@@ -239,17 +251,12 @@ func (c *chooser) earliestRival() int64 {
 
 // lacksOriginals reports whether the original of a letter has not been seen.
 func (c *chooser) lacksOriginals() bool {
-	for _, isSeen := range c.hasFirst {
-		if !isSeen {
-			return true
-		}
-	}
 	for at, isSeen := range c.hasPlace {
 		if !isSeen && at.offset >= 0 {
 			return true
 		}
 	}
-	return false
+	return hasFalse(c.hasFirst)
 }
 
 // choose returns what happens to the next letter.

@@ -36,8 +36,9 @@ type Decided struct {
 	IsUnsure bool // a conflict stays out that was to be put back
 }
 
-// Decide puts back, dismisses or reopens the conflicts in some spans, and closes the open ones that the topic has. The job needs
-// OnlyConflicts, Inbox and ReadDecisions. If a span names no conflict, nothing is written.
+// Decide puts back, dismisses or reopens the conflicts in some spans, and closes the open ones that it sees in the topic. Without
+// spans, it looks for all of these. The job needs OnlyConflicts, Inbox and ReadDecisions.
+// If a span names no conflict, nothing is written.
 func (j *Job) Decide(ctx context.Context, spans []Span, outcome deadletter.Outcome) (done Decided, err error) {
 	j.named = spans
 	c := j.newChooser()
@@ -45,7 +46,7 @@ func (j *Job) Decide(ctx context.Context, spans []Span, outcome deadletter.Outco
 	if err != nil {
 		return done, err
 	}
-	if _, err := j.surveyLetters(ctx, part, c, func(l *Letter) bool { return l.IsOpen || isIn(spans, l.At) }); err != nil {
+	if _, err := j.surveyLetters(ctx, part, c, func(l *Letter) bool { return l.IsOpen && spans == nil || isIn(spans, l.At) }); err != nil {
 		return done, err
 	}
 	if err := j.readTopic(ctx, c); err != nil {

@@ -17,6 +17,7 @@ type Index struct {
 // indexed is what an Index knows of one topic's letters.
 type indexed struct {
 	marked            stretches
+	earliest          int64  // the lowest timestamp of the other letters
 	identity, compare string // of the last decision; empty if there is none
 }
 
@@ -25,15 +26,17 @@ func NewIndex() *Index { return &Index{make(map[string]*indexed), make(map[int32
 
 func (x *Index) of(topic string) *indexed {
 	if x.topics[topic] == nil {
-		x.topics[topic] = new(indexed)
+		x.topics[topic] = &indexed{earliest: never}
 	}
 	return x.topics[topic]
 }
 
 // AddLetter takes each letter.
 func (x *Index) AddLetter(l *deadletter.Letter, at audit.Place) {
-	if l.Differs {
-		x.of(l.Topic).marked.addPlace(at)
+	if one := x.of(l.Topic); l.Differs {
+		one.marked.addPlace(at)
+	} else {
+		one.earliest = min(one.earliest, l.Timestamp)
 	}
 }
 

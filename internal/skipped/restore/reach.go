@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
 
@@ -15,11 +16,12 @@ import (
 
 // need is what the expected letters ask of the topic.
 type need struct {
-	letters   int
-	earliest  int64           // of their times
-	originals map[int32]int64 // the lowest offset that they name, by partition
-	decided   [][2]uint64     // the ids of those that a decision calls stored
-	hasBlind  bool            // the original of one can't be looked for
+	letters     int
+	earliest    int64           // of their times
+	originals   map[int32]int64 // the lowest offset that they name, by partition
+	decided     [][2]uint64     // the ids of those that a decision calls stored
+	hasBlind    bool            // the original of one can't be looked for
+	hasUnmarked bool            // earliestUnmarked has looked
 }
 
 func newNeed() need { return need{earliest: never, originals: make(map[int32]int64)} }
@@ -69,7 +71,10 @@ func (j *Job) readTopic(ctx context.Context, c *chooser) error {
 			return err
 		}
 		j.reach = part
-		next := j.nextFrom(c, from, isUndated)
+		next, err := j.nextFrom(ctx, c, from, isUndated)
+		if err != nil {
+			return err
+		}
 		if next >= from {
 			break
 		}
@@ -101,15 +106,42 @@ func (j *Job) firstFrom(c *chooser) int64 {
 }
 
 // nextFrom returns an earlier time than from if what was read leaves a doubt.
-func (j *Job) nextFrom(c *chooser, from int64, isUndated bool) int64 {
+func (j *Job) nextFrom(ctx context.Context, c *chooser, from int64, isUndated bool) (int64, error) {
 	mayOverrule := slices.ContainsFunc(j.need.decided, func(id [2]uint64) bool { return !c.isStored[id] })
 	switch {
-	case j.need.letters == 0, c.hasAll() && j.OnStored == nil:
-		return from
+	case j.need.letters == 0, from == wholeTopic, c.hasAll() && j.OnStored == nil:
+		return from, nil
 	case isUndated, mayOverrule, j.need.hasBlind, c.lacksOriginals(), !j.OnlyConflicts:
-		return wholeTopic
+		return wholeTopic, nil
 	}
-	return j.windowBefore(c.earliestRival())
+	earliest, err := j.earliestUnmarked(ctx, c, from)
+	return j.windowBefore(min(earliest, c.earliestRival())), err
+}
+
+// earliestUnmarked looks for unmarked letters from before a time that equal a missing conflict, and returns their lowest timestamp.
+// One may have been put back without a decision. It looks only once.
+func (j *Job) earliestUnmarked(ctx context.Context, c *chooser, before int64) (earliest int64, err error) {
+	earliest = never
+	if j.need.hasUnmarked || !c.lacksConflicts() || j.Index.of(j.Topic.Name).earliest >= before {
+		return earliest, nil
+	}
+	j.need.hasUnmarked = true
+	err = j.eachBatch(ctx, j.allLetters, func(b *audit.Batch) error {
+		var letters []Letter
+		for i := range b.Entries {
+			if l, ok := deadletter.Unwrap(b.Entries[i].Record()); ok && l.Topic == j.Topic.Name && !l.Differs && l.Timestamp < before {
+				letters = append(letters, Letter{Letter: l})
+			}
+		}
+		read, err := j.read(ctx, recordsOf(letters))
+		for _, m := range read {
+			if isStored, isExpected := c.hasCompared[m.compared]; isExpected && !isStored {
+				earliest = min(earliest, m.timestamp)
+			}
+		}
+		return err
+	})
+	return earliest, err
 }
 
 func (j *Job) windowBefore(millis int64) int64 {

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"hash/maphash"
 	"slices"
@@ -10,7 +11,7 @@ import (
 )
 
 // A replay leaves millions of letters, and nearly all are true repeats. The chooser takes too much memory for each. But a letter
-// names its original, and if it equals that, nothing else in the topic matters.
+// says where its original is, and if it equals a message there, nothing else in the topic matters.
 
 // Portion is how many letters a caller lets wait in its sieves. They take about 10 MiB.
 const Portion = 200_000
@@ -21,17 +22,22 @@ type Sieve struct {
 	// sorts them.
 	Left []audit.Place
 
-	job     *Job
-	waiting []sifted
+	job       *Job
+	waiting   []sifted
+	originals stretches
+	// A letter names no offset if it was sent together with its original. These are their originals' partitions, and their times.
+	partitions  map[int32]bool
+	first, last int64
 }
 
 type sifted struct {
-	original, letter audit.Place
-	digest           uint64
+	letter   audit.Place
+	digest   uint64
+	isRepeat bool
 }
 
 // NewSieve takes a job with OnlyConflicts, whose topic was opened after its letters.
-func NewSieve(j *Job) *Sieve { return &Sieve{job: j} }
+func NewSieve(j *Job) *Sieve { return &Sieve{job: j, partitions: make(map[int32]bool), first: never} }
 
 // Waiting returns how many letters wait for Sift.
 func (s *Sieve) Waiting() int { return len(s.waiting) }
@@ -48,11 +54,17 @@ func (s *Sieve) Add(ctx context.Context, letters []Letter) error {
 func (s *Sieve) add(l *Letter, m message) {
 	switch {
 	case s.job.isExpired(l):
-	case l.FirstOffset < 0 || !m.isComparable():
+		return
+	case !m.isComparable():
 		s.Left = append(s.Left, l.At)
+		return
+	case l.FirstOffset >= 0:
+		s.originals.addPlace(placeOfOriginal(l))
 	default:
-		s.waiting = append(s.waiting, sifted{placeOfOriginal(l), l.At, exactly(m)})
+		s.partitions[l.FirstPartition] = true
+		s.first, s.last = min(s.first, l.sent()), max(s.last, l.Time, l.Timestamp)
 	}
+	s.waiting = append(s.waiting, sifted{letter: l.At, digest: exactly(m)})
 }
 
 // exactly returns a digest of a message's id and compared parts, as they are written.
@@ -62,51 +74,63 @@ func exactly(m message) uint64 {
 
 // Sift compares the letters that wait.
 func (s *Sieve) Sift(ctx context.Context) error {
-	slices.SortFunc(s.waiting, func(a, b sifted) int { return comparePlaces(a.original, b.original) })
-	var originals stretches
-	for _, one := range s.waiting {
-		originals.addPlace(one.original)
+	if err := s.addOriginalsByTime(ctx); err != nil {
+		return err
 	}
-	isRepeat := make([]bool, len(s.waiting))
-	firstFrom := func(partition int32, offset int64) int {
-		i, _ := slices.BinarySearchFunc(s.waiting, audit.Place{Partition: partition, Offset: offset}, func(one sifted, at audit.Place) int {
-			return comparePlaces(one.original, at)
-		})
-		return i
-	}
-	err := s.job.eachBatch(ctx, originals.of(s.job.Topic.FromStart()), func(b *audit.Batch) error {
-		first, end := firstFrom(b.Partition, b.BaseOffset), firstFrom(b.Partition, b.LastOffset+1)
-		if first == end || b.Aborted || b.Open {
+	slices.SortFunc(s.waiting, func(a, b sifted) int { return cmp.Compare(a.digest, b.digest) })
+	err := s.job.eachBatch(ctx, s.originals.of(s.job.Topic.FromStart()), func(b *audit.Batch) error {
+		if b.Aborted || b.Open {
 			return nil
 		}
-		has, err := s.digestsOf(ctx, b) // an original may be anywhere in its batch; see Losses.See
-		for i := first; i < end; i++ {
-			isRepeat[i] = isRepeat[i] || has[s.waiting[i].digest]
+		all := make([]identity.Record, len(b.Entries))
+		for i := range b.Entries {
+			all[i] = b.Entries[i].Record()
+		}
+		read, err := s.job.read(ctx, all)
+		for _, m := range read {
+			s.noteStored(exactly(m))
 		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	for i, one := range s.waiting {
-		if !isRepeat[i] {
+	for _, one := range s.waiting {
+		if !one.isRepeat {
 			s.Left = append(s.Left, one.letter)
 		}
 	}
-	s.waiting = nil
+	s.waiting, s.originals, s.first, s.last = nil, nil, never, 0
+	clear(s.partitions)
 	slices.SortFunc(s.Left, comparePlaces)
 	return nil
 }
 
-func (s *Sieve) digestsOf(ctx context.Context, b *audit.Batch) (map[uint64]bool, error) {
-	all := make([]identity.Record, len(b.Entries))
-	for i := range b.Entries {
-		all[i] = b.Entries[i].Record()
+// addOriginalsByTime adds the stretches that were written around the letters without an offset.
+func (s *Sieve) addOriginalsByTime(ctx context.Context) error {
+	const around = 2000 // milliseconds; an original that is further away only leaves its letter to the chooser
+	if len(s.partitions) == 0 {
+		return nil
 	}
-	read, err := s.job.read(ctx, all)
-	has := make(map[uint64]bool, len(read))
-	for _, m := range read {
-		has[exactly(m)] = true
+	from, err := s.job.Topic.Since(ctx, s.first-around)
+	if err != nil {
+		return err
 	}
-	return has, err
+	after, err := s.job.Topic.Since(ctx, s.last+around)
+	if err != nil {
+		return err
+	}
+	for _, r := range from.Before(after).Ranges {
+		if s.partitions[r.Partition] {
+			s.originals.add(Span{audit.Place{Partition: r.Partition, Offset: r.Start}, r.End - 1})
+		}
+	}
+	return nil
+}
+
+func (s *Sieve) noteStored(digest uint64) {
+	i, _ := slices.BinarySearchFunc(s.waiting, digest, func(one sifted, digest uint64) int { return cmp.Compare(one.digest, digest) })
+	for ; i < len(s.waiting) && s.waiting[i].digest == digest && !s.waiting[i].isRepeat; i++ {
+		s.waiting[i].isRepeat = true
+	}
 }

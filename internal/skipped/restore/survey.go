@@ -45,6 +45,9 @@ func (j *Job) surveyLetters(ctx context.Context, part *audit.Topic, c *chooser, 
 	var firstSifted *audit.Place
 	_, err = j.eachLetter(ctx, part, c, func(l *Letter, m message) error {
 		if !matters(l) {
+			if l.IsOpen && j.named != nil { // it is closed, too, if what is read anyway has it
+				c.watch(m)
+			}
 			return nil
 		}
 		got.letters.addPlace(l.At)

@@ -58,10 +58,10 @@ func Find(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "oncegate find: %v\n'oncegate find -h' lists the flags\n", err)
 		return findFailed
 	}
-	ctx, stop := setup.WithinMemory(ctx, setup.ToolMemory())
+	ctx, stop := setup.WithinMemory(ctx)
 	defer stop()
 	report, err := f.find(ctx, stderr)
-	err = setup.WithCause(ctx, err)
+	err = whyEnded(ctx, err)
 	if err == nil {
 		err = f.print(stdout, report)
 	}

@@ -83,12 +83,11 @@ func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stderr, "oncegate restore: %v\n'oncegate restore -h' lists the flags\n", err)
 		return restoreFailed
 	}
-	ctx, stop := setup.WithinMemory(ctx, setup.ToolMemory())
+	ctx, stop := setup.WithinMemory(ctx)
 	defer stop()
 	f.bar = &passes{out: stderr}
 	isUnsure, err := f.run(ctx, f.bar.clearing(stdout), f.bar.clearing(stderr))
 	f.bar.end()
-	err = setup.WithCause(ctx, err)
 	switch {
 	case err != nil:
 		fmt.Fprintf(stderr, "oncegate restore: %v\n", err)

@@ -62,7 +62,7 @@ func (c *checker) withinLimits(ctx context.Context, read func(context.Context) e
 }
 
 func withinMemory(ctx context.Context, read func(context.Context) error) error {
-	ctx, stop := setup.WithinMemory(ctx, setup.ToolMemory())
+	ctx, stop := setup.WithinMemory(ctx)
 	defer stop()
 	return setup.WithCause(ctx, read(ctx))
 }
@@ -91,7 +91,7 @@ func (c *checker) noteUnread(rule *config.KeyRule, err error) {
 }
 
 func (c *checker) checkRecent(ctx context.Context, s *skipped, isCounted bool) {
-	ctx, stop := setup.WithinMemory(ctx, setup.ToolMemory())
+	ctx, stop := setup.WithinMemory(ctx)
 	defer stop()
 	warn := c.warnOfMissing
 	if s.rule.DropConflicts { // the user expects them

@@ -18,32 +18,41 @@ var ErrNoRoom = errors.New("this needs more memory than its container can spare;
 // ToolMemory returns how many bytes a tool may use, or 0 if there is no limit.
 func ToolMemory() int64 { return toolMemory(os.DirFS("/")) }
 
+// leastRoom is enough for a small topic, which must not be refused.
+const leastRoom = 32 << 20
+
 // toolMemory leaves a quarter of the free memory to a proxy that grows meanwhile.
 func toolMemory(root fs.FS) int64 {
 	limit := ContainerMemory(root)
 	if limit == 0 {
 		return 0
 	}
-	const least = 32 << 20 // a small topic needs no more, and must not be refused
-	return max((limit-usedMemory(root))/4*3, least)
+	return max((limit-usedMemory(root))/4*3, leastRoom)
 }
 
-// WithinMemory returns a context that ends with the cause ErrNoRoom before a tool outgrows so many bytes. 0 is no limit. The
+// WithinMemory returns a context that ends with the cause ErrNoRoom before a tool outgrows ToolMemory, or its container is full. The
 // caller must call stop.
 //
 // It watches the heap, and so needs no estimate of what each tool keeps. That grows with the dead letters, which the tools
 // read first. So a run ends before it has read the topic, or written to it.
-func WithinMemory(ctx context.Context, room int64) (_ context.Context, stop func()) {
+func WithinMemory(ctx context.Context) (_ context.Context, stop func()) {
+	return withinMemory(ctx, os.DirFS("/"))
+}
+
+func withinMemory(ctx context.Context, root fs.FS) (_ context.Context, stop func()) {
+	limit, room := ContainerMemory(root), toolMemory(root)
 	if room == 0 {
 		return ctx, func() {}
 	}
 	before := debug.SetMemoryLimit(min(room, debug.SetMemoryLimit(-1)))
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+		heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 		for ticks := time.Tick(20 * time.Millisecond); ctx.Err() == nil; <-ticks {
-			metrics.Read(live)
-			if int64(live[0].Value.Uint64()) > room/3*2 { // the rest is for garbage, and for the runtime
+			metrics.Read(heap)
+			live := int64(heap[0].Value.Uint64())
+			// A third of the room is for garbage, and for the runtime. And the proxy or another tool may have grown since the start.
+			if live > room/3*2 || live > leastRoom/2 && limit-usedMemory(root) < limit/12 {
 				cancel(ErrNoRoom)
 			}
 		}

@@ -1,7 +1,11 @@
 package setup
 
 import (
+	"context"
+	"fmt"
+	"io/fs"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/fstest"
 
@@ -28,16 +32,32 @@ func TestAToolLeavesRoomForTheProxy(t *testing.T) {
 	}
 }
 
-func TestAToolEndsBeforeItOutgrowsItsRoom(t *testing.T) {
-	ample, stopAmple := WithinMemory(t.Context(), 1<<30)
+// container is a control group whose use of memory can change.
+type container struct {
+	limit int
+	used  atomic.Int64
+}
+
+func (c *container) Open(name string) (fs.File, error) {
+	return fstest.MapFS{
+		"sys/fs/cgroup/memory.max":  {Data: fmt.Append(nil, c.limit)},
+		"sys/fs/cgroup/memory.stat": {Data: fmt.Append(nil, "anon ", c.used.Load())},
+	}.Open(name)
+}
+
+func TestAToolEndsBeforeItsContainerIsFull(t *testing.T) {
+	large := &container{limit: 1 << 30}
+	ample, stopAmple := withinMemory(t.Context(), large)
 	defer stopAmple()
-	tight, stopTight := WithinMemory(t.Context(), 90<<20)
+	tight, stopTight := withinMemory(t.Context(), &container{limit: 120 << 20})
 	defer stopTight()
 	kept := make([]byte, 64<<20)
+	defer runtime.KeepAlive(kept)
 	runtime.GC()
-	wait.Until(t, "the tool is ended", func() bool { return tight.Err() != nil })
-	runtime.KeepAlive(kept)
+	wait.Until(t, "the tool has outgrown its room", func() bool { return tight.Err() != nil })
 	if err := WithCause(tight, tight.Err()); err != ErrNoRoom || ample.Err() != nil {
 		t.Errorf("with little room: %v; with much: %v", err, ample.Err())
 	}
+	large.used.Store(1000 << 20)
+	wait.Until(t, "others have taken the room", func() bool { return context.Cause(ample) == ErrNoRoom })
 }
