@@ -141,7 +141,7 @@ var proxyMetrics = []metric{
 	},
 	{
 		name: "added_latency_seconds", kind: histogram,
-		help: "Time that Oncegate added to a Produce request, on its way to the broker and back. One request in four is timed, unless it waits for dead letters.",
+		help: "Time that Oncegate added to a Produce request, on its way to the broker and back. One request in four is timed, unless it waits for dead letters, or for a look at its topic.",
 		distribution: func(r *reading) (uint64, float64, map[float64]uint64) {
 			count, sum, upTo := r.stats.Added.Read()
 			buckets := make(map[float64]uint64)

@@ -216,9 +216,7 @@ func (j *job) deliver(due []keys.Repeat) (err error) {
 	if len(due) == 0 {
 		return nil
 	}
-	for _, part := range j.w.Parts {
-		part.Request.Stamps[part.Index].HasLetters = true
-	}
+	j.noteWaitForKafka()
 	kb, ctx := j.kb, j.ctx
 	if j.usesAcks0() {
 		var cancel context.CancelFunc

@@ -34,6 +34,7 @@ func (j *job) awaitIDs() error {
 }
 
 func (j *job) beginWait() {
+	j.noteWaitForKafka()
 	if j.waitsSince.IsZero() {
 		j.waitsSince = time.Now()
 		j.w.TakeTime()

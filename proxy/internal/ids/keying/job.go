@@ -89,6 +89,13 @@ func (s *Step) Filter(round []*writer.Job) {
 // idsOf returns what Step.ReadIDs has read from a part.
 func idsOf(part *writer.Part) *keyed.Batch { return part.Request.Stamps[part.Index].Keyed }
 
+// noteWaitForKafka keeps the job's requests out of the added latency. The stopwatch can't see a round trip on another connection.
+func (j *job) noteWaitForKafka() {
+	for _, part := range j.w.Parts {
+		part.Request.Stamps[part.Index].WaitedForKafka = true
+	}
+}
+
 // usesAcks0 reports whether the job's client uses acks=0.
 func (j *job) usesAcks0() bool { return j.w.Parts[0].Request.Acks0 }
 

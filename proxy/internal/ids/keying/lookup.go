@@ -143,6 +143,7 @@ func (j *job) logEnd() (from int64, err error) {
 	at := j.partition()
 	from, known := j.cfg.Keys.LogEnd(at)
 	if !known {
+		j.noteWaitForKafka()
 		from, err = j.w.Log().End(j.ctx)
 	}
 	switch {
@@ -173,6 +174,9 @@ func (s *Step) learnLogEnds(jobs []*job) {
 	}
 	if wanted = slices.DeleteFunc(wanted, isKnown); len(wanted) < 2 {
 		return
+	}
+	for _, j := range jobs {
+		j.noteWaitForKafka()
 	}
 	for at, end := range jobs[0].broker().ListOffsets(wanted, kafkalog.Newest) {
 		if end.ErrorCode == wire.None {

@@ -76,7 +76,7 @@ type Stamp struct {
 	Location receipts.Location // set once the writer has stamped the batch
 	InSlot   bool              // it has gone into a slot in which ids are pending
 
-	HasLetters bool // it has waited for Kafka to store dead letters
+	WaitedForKafka bool // before its write: to store dead letters, or to read the log
 }
 
 // IsForWriter reports whether the stamping step has found that the batch can go to the writer, and has set its Place.

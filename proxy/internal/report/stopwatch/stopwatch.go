@@ -25,7 +25,7 @@ type Watch struct {
 	timed     *step.Request // the request that is being timed, or nil
 	read      int64         // when it was read
 	forwarded int64         // when it was handed to the upstream; 0 if it wasn't yet
-	isSpoilt  bool          // it has waited for dead letters, which is Kafka's time; so it is not counted
+	isSpoilt  bool          // some of its time is Kafka's, as for dead letters; so it is not counted
 
 	respondedAt int64 // when its response was read; used by the response goroutine
 
@@ -77,7 +77,7 @@ func (w *Watch) Gathered(p *step.Request) {
 	}
 	// Responses keep their order, so p is the timed request, or one that it has waited for.
 	for i := range p.Stamps {
-		w.isSpoilt = w.isSpoilt || p.Stamps[i].HasLetters
+		w.isSpoilt = w.isSpoilt || p.Stamps[i].WaitedForKafka
 	}
 	if w.timed != p {
 		return
