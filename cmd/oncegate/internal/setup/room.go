@@ -18,8 +18,10 @@ var ErrNoRoom = errors.New("this needs more memory than its container can spare;
 // ToolMemory returns how many bytes a tool may use, or 0 if there is no limit.
 func ToolMemory() int64 { return toolMemory(os.DirFS("/")) }
 
-// leastRoom is enough for a small topic, which must not be refused.
-const leastRoom = 32 << 20
+const (
+	leastRoom = 32 << 20 // enough for a small topic, which must not be refused
+	leastFree = 48 << 20 // what tools may take between two looks at their container
+)
 
 // toolMemory leaves a quarter of the free memory to a proxy that grows meanwhile.
 func toolMemory(root fs.FS) int64 {
@@ -36,6 +38,9 @@ func toolMemory(root fs.FS) int64 {
 // It watches the heap, and so needs no estimate of what each tool keeps. That grows with the dead letters, which the tools
 // read first. So a run ends before it has read the topic, or written to it.
 func WithinMemory(ctx context.Context) (_ context.Context, stop func()) {
+	if ToolMemory() > 0 { // if the kernel has to kill a process all the same, it should choose this one
+		_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
+	}
 	return withinMemory(ctx, os.DirFS("/"))
 }
 
@@ -52,7 +57,7 @@ func withinMemory(ctx context.Context, root fs.FS) (_ context.Context, stop func
 			metrics.Read(heap)
 			live := int64(heap[0].Value.Uint64())
 			// A third of the room is for garbage, and for the runtime. And the proxy or another tool may have grown since the start.
-			if live > room/3*2 || live > leastRoom/2 && limit-usedMemory(root) < limit/12 {
+			if live > room/3*2 || live > leastRoom/2 && limit-usedMemory(root) < max(limit/12, leastFree) {
 				cancel(ErrNoRoom)
 			}
 		}
