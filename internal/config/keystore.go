@@ -25,7 +25,7 @@ type KeyStore struct {
 	Cluster   bool
 	Master    string
 	Database  int
-	Sentinel  SentinelLogin
+	Sentinel  SentinelLogin `json:",omitzero"` // test/compat compares this struct with those of the releases
 }
 
 // storeScheme matches the schemes that clients of Redis and Valkey use.
