@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -38,6 +39,11 @@ type Place struct {
 
 func (p Place) String() string {
 	return strconv.Itoa(int(p.Partition)) + "/" + strconv.FormatInt(p.Offset, 10)
+}
+
+// Compare orders places by partition, and then by offset. A topic is read in that order.
+func (p Place) Compare(other Place) int {
+	return cmp.Or(cmp.Compare(p.Partition, other.Partition), cmp.Compare(p.Offset, other.Offset))
 }
 
 // Place returns the position of the entry.

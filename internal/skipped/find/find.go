@@ -184,9 +184,7 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 		return nil
 	}
 	// The topic may be read in parts, the latest first.
-	i, _ := slices.BinarySearchFunc(story.Stored, one, func(a, b *Copy) int {
-		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
-	})
+	i, _ := slices.BinarySearchFunc(story.Stored, one, func(a, b *Copy) int { return a.Place.Compare(b.Place) })
 	story.Stored = slices.Insert(story.Stored, i, one)
 	return s.describe(ctx, &one.Message, new(e.Record()))
 }

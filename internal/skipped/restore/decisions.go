@@ -124,10 +124,7 @@ func (j *Job) record(ctx context.Context, letters places, outcome deadletter.Out
 	}
 	lacking := make(map[home]bool)
 	written := make(map[home]bool)
-	var part stretches
-	for _, at := range slices.SortedFunc(maps.Keys(letters), comparePlaces) {
-		part.addPlace(at)
-	}
+	part := stretchesOf(slices.SortedFunc(maps.Keys(letters), audit.Place.Compare))
 	err := j.writeDecisions(ctx, part.of(j.Letters.FromStart()), outcome, isInferred, func(l *Letter) (bool, error) {
 		if !letters[l.At] {
 			return false, nil

@@ -21,7 +21,7 @@ type need struct {
 	originals   map[int32]int64 // the lowest offset that they name, by partition
 	decided     [][2]uint64     // the ids of those that a decision calls stored
 	hasBlind    bool            // the original of one can't be looked for
-	hasUnmarked bool            // earliestUnmarked has looked
+	hasSearched bool            // earliestUnmarked has searched the letters
 }
 
 func newNeed() need { return need{earliest: never, originals: make(map[int32]int64)} }
@@ -122,10 +122,10 @@ func (j *Job) nextFrom(ctx context.Context, c *chooser, from int64, isUndated bo
 // One may have been put back without a decision. It looks only once.
 func (j *Job) earliestUnmarked(ctx context.Context, c *chooser, before int64) (earliest int64, err error) {
 	earliest = never
-	if j.need.hasUnmarked || !c.lacksConflicts() || j.Index.of(j.Topic.Name).earliest >= before {
+	if j.need.hasSearched || !c.lacksConflicts() || j.Index.of(j.Topic.Name).earliest >= before {
 		return earliest, nil
 	}
-	j.need.hasUnmarked = true
+	j.need.hasSearched = true
 	err = j.eachBatch(ctx, j.allLetters, func(b *audit.Batch) error {
 		var letters []Letter
 		for i := range b.Entries {

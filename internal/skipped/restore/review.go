@@ -30,13 +30,9 @@ func (j *Job) Review(ctx context.Context, each func(*Letter, Verdict) error) err
 
 // ReviewSome is Review for some letters. It takes them in portions, so that its memory does not grow with their number.
 func (j *Job) ReviewSome(ctx context.Context, letters []audit.Place, each func(*Letter, Verdict) error) error {
-	for portion := range slices.Chunk(slices.SortedFunc(slices.Values(letters), comparePlaces), 2*maxExpected) {
-		var part stretches
-		for _, at := range portion {
-			part.addPlace(at)
-		}
+	for portion := range slices.Chunk(slices.SortedFunc(slices.Values(letters), audit.Place.Compare), 2*maxExpected) {
 		j.selects = func(l *Letter) bool { return hasPlace(portion, l.At) }
-		if err := j.review(ctx, part.of(j.Letters), each); err != nil {
+		if err := j.review(ctx, stretchesOf(portion).of(j.Letters), each); err != nil {
 			return err
 		}
 	}

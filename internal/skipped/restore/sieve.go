@@ -64,11 +64,11 @@ func (s *Sieve) add(l *Letter, m message) {
 		s.partitions[l.FirstPartition] = true
 		s.first, s.last = min(s.first, l.sent()), max(s.last, l.Time, l.Timestamp)
 	}
-	s.waiting = append(s.waiting, sifted{letter: l.At, digest: exactly(m)})
+	s.waiting = append(s.waiting, sifted{letter: l.At, digest: exactDigest(m)})
 }
 
-// exactly returns a digest of a message's id and compared parts, as they are written.
-func exactly(m message) uint64 {
+// exactDigest returns a digest of a message's id and compared parts, as they are written.
+func exactDigest(m message) uint64 {
 	return maphash.Comparable(seed, [...]uint64{m.compared[0], m.compared[1], m.spelling})
 }
 
@@ -88,7 +88,7 @@ func (s *Sieve) Sift(ctx context.Context) error {
 		}
 		read, err := s.job.read(ctx, all)
 		for _, m := range read {
-			s.noteStored(exactly(m))
+			s.noteStored(exactDigest(m))
 		}
 		return err
 	})
@@ -102,7 +102,7 @@ func (s *Sieve) Sift(ctx context.Context) error {
 	}
 	s.waiting, s.originals, s.first, s.last = nil, nil, never, 0
 	clear(s.partitions)
-	slices.SortFunc(s.Left, comparePlaces)
+	slices.SortFunc(s.Left, audit.Place.Compare)
 	return nil
 }
 

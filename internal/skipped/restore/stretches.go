@@ -1,13 +1,12 @@
 package restore
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/audit"
 )
 
-// near is how many offsets are read for nothing, rather than with a request of their own for what follows.
+// near is the longest gap within a stretch, in offsets. Reading through it costs less than another request.
 const near = 200
 
 // stretches are the parts of a topic that are worth reading.
@@ -26,10 +25,18 @@ func (all *stretches) add(s Span) {
 
 func (all *stretches) addPlace(at audit.Place) { all.add(Span{at, at.Offset}) }
 
+// stretchesOf returns the stretches with some places, which should be sorted.
+func stretchesOf(places []audit.Place) (all stretches) {
+	for _, at := range places {
+		all.addPlace(at)
+	}
+	return all
+}
+
 // of returns these parts of a topic, in their order. The topic must have one range for each partition.
 func (all stretches) of(t *audit.Topic) *audit.Topic {
 	var joined stretches
-	for _, s := range slices.SortedFunc(slices.Values(all), func(a, b Span) int { return comparePlaces(a.Place, b.Place) }) {
+	for _, s := range slices.SortedFunc(slices.Values(all), func(a, b Span) int { return a.Place.Compare(b.Place) }) {
 		joined.add(s)
 	}
 	var ranges []audit.Range
@@ -45,12 +52,8 @@ func (all stretches) of(t *audit.Topic) *audit.Topic {
 	return t.Part(ranges)
 }
 
-func comparePlaces(a, b audit.Place) int {
-	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
-}
-
 // hasPlace searches a sorted list.
 func hasPlace(sorted []audit.Place, at audit.Place) bool {
-	_, isFound := slices.BinarySearchFunc(sorted, at, comparePlaces)
+	_, isFound := slices.BinarySearchFunc(sorted, at, audit.Place.Compare)
 	return isFound
 }

@@ -89,7 +89,7 @@ func (s *study) seeOriginal(e *audit.Entry, m message) {
 		return
 	}
 	for _, one := range s.byID[m.ruleIDs[0]] {
-		isNamed, isEarlier := one.read.at == m.at, comparePlaces(e.Place(), one.StoredAt) < 0
+		isNamed, isEarlier := one.read.at == m.at, e.Place().Compare(one.StoredAt) < 0
 		hasNamed := one.read.at == place{one.StoredAt.Partition, one.StoredAt.Offset}
 		if one.Stored != nil && !isNamed && (hasNamed || !isEarlier) || one.isSample && s.sampledBytes > maxRepeatBytes {
 			continue

@@ -10,8 +10,8 @@ import (
 
 // This file prepares the chooser: it tells it which letters matter, and then what the topic has.
 
-// maxExpected is from how many letters on the unmarked ones go through a Sieve first. Up to then, one reading of the topic does for
-// all.
+// maxExpected is how many letters the chooser takes directly, since one reading of the topic then serves all. Further unmarked
+// ones go through a Sieve first.
 const maxExpected = 20_000
 
 // ErrNoIDs means that the identity fits none of the letters. Nothing is put back then.
@@ -72,7 +72,7 @@ func (j *Job) surveyLetters(ctx context.Context, part *audit.Topic, c *chooser, 
 	if err == nil && firstSifted != nil {
 		err = j.expectLeft(ctx, c, sieve)
 		j.isPlainRepeat = func(l *Letter) bool {
-			wasSifted := !l.Differs && comparePlaces(l.At, *firstSifted) >= 0 && matters(l)
+			wasSifted := !l.Differs && l.At.Compare(*firstSifted) >= 0 && matters(l)
 			return wasSifted && !j.isExpired(l) && !hasPlace(sieve.Left, l.At)
 		}
 	}
@@ -87,11 +87,7 @@ func (j *Job) expectLeft(ctx context.Context, c *chooser, sieve *Sieve) error {
 	if err := sieve.Sift(ctx); err != nil {
 		return err
 	}
-	var left stretches
-	for _, at := range sieve.Left {
-		left.addPlace(at)
-	}
-	_, err := j.eachLetter(ctx, left.of(j.allLetters), c, func(l *Letter, m message) error {
+	_, err := j.eachLetter(ctx, stretchesOf(sieve.Left).of(j.allLetters), c, func(l *Letter, m message) error {
 		if hasPlace(sieve.Left, l.At) {
 			j.expect(ctx, c, l, m)
 		}

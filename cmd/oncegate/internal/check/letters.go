@@ -26,10 +26,10 @@ func (c *checker) hasTopic(name string) bool {
 // openSince opens a topic from a time on. A small topic is opened as a whole, since producers can set any timestamps.
 func (c *checker) openSince(ctx context.Context, name string, since time.Time) (*audit.Topic, error) {
 	t, err := audit.OpenTopic(ctx, c.client, name, audit.Selection{})
-	if err != nil || t.Total() <= smallTopic || since.UnixMilli() <= 0 {
+	if err != nil || t.Total() <= smallTopic {
 		return t, err
 	}
-	return audit.OpenTopic(ctx, c.client, name, audit.Selection{Since: since})
+	return t.Since(ctx, since.UnixMilli())
 }
 
 // eachLetter calls f for each dead letter, with its timestamp in the dead-letter topic.
@@ -86,9 +86,8 @@ func keptSince(ctx context.Context, letters *audit.Topic) (since int64, _ error)
 		if r.LogStart == 0 {
 			continue
 		}
-		letters.Ranges = []audit.Range{r}
 		oldest := time.Now().UnixMilli() // if none is left
-		for e, err := range letters.Entries(ctx) {
+		for e, err := range letters.Part([]audit.Range{r}).Entries(ctx) {
 			if err != nil {
 				return 0, err
 			}

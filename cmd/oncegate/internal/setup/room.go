@@ -36,7 +36,7 @@ func toolMemory(root fs.FS) int64 {
 // caller must call stop.
 //
 // It watches the heap, and so needs no estimate of what each tool keeps. That grows with the dead letters, which the tools
-// read first. So a run ends before it has read the topic, or written to it.
+// read first. So a run that does not fit usually ends before it reads the topic.
 func WithinMemory(ctx context.Context) (_ context.Context, stop func()) {
 	if ToolMemory() > 0 { // if the kernel has to kill a process all the same, it should choose this one
 		_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
