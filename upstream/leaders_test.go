@@ -39,7 +39,7 @@ func TestKnownLeadersAreUsed(t *testing.T) {
 		writeAll := func(when string, believed int32, wantAsked, wantResent int32) {
 			resent := int32(0)
 			for index := range int32(partitions) {
-				log := leaders.Log(c, "orders", index).Believing(believed)
+				log := leaders.Log(c, "orders", index).WithExpectedLeader(believed)
 				a, err := log.Append(t.Context(), batches.Of(batches.Plain(), kmsg.Record{}))
 				if err != nil || a.Partition().ErrorCode != 0 || a.Lost {
 					t.Fatalf("%s: %+v, %v", when, a, err)

@@ -32,8 +32,8 @@ type clientRoute struct {
 	index int32
 }
 
-// Believing changes nothing, since the route reaches only one broker.
-func (to clientRoute) Believing(int32) Route { return to }
+// WithExpectedLeader changes nothing, since the route reaches only one broker.
+func (to clientRoute) WithExpectedLeader(int32) Route { return to }
 
 func (to clientRoute) Run(_ context.Context, f func(*Reader) error) error {
 	r := to.conn.Reader(to.topic, to.index)

@@ -87,7 +87,7 @@ type leaderRoute struct {
 	uncached bool  // the known leader is not used
 }
 
-func (to leaderRoute) Believing(broker int32) Route {
+func (to leaderRoute) WithExpectedLeader(broker int32) Route {
 	to.expected = broker
 	return to
 }

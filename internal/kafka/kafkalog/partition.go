@@ -13,9 +13,9 @@ type Route interface {
 	// Run calls f with a reader of the partition. If f fails, Run may call it once more with another
 	// connection.
 	Run(ctx context.Context, f func(*Reader) error) error
-	// Believing returns a route that expects this broker to be the leader. If the known leader is
-	// another one, the route asks for the leader again. A negative id names no broker.
-	Believing(broker int32) Route
+	// WithExpectedLeader returns a route that expects this broker to be the leader. If the known leader
+	// is another one, the route asks for the leader again. A negative id names no broker.
+	WithExpectedLeader(broker int32) Route
 }
 
 // Log is a partition's log, read over a Route.
@@ -27,8 +27,8 @@ func LogOver(route Route) Log { return Log{route} }
 // Run calls f with a reader of the log, as Route.Run does.
 func (l Log) Run(ctx context.Context, f func(*Reader) error) error { return l.route.Run(ctx, f) }
 
-// Believing returns a log that expects this broker to be the leader. See Route.Believing.
-func (l Log) Believing(broker int32) Log { return Log{l.route.Believing(broker)} }
+// WithExpectedLeader returns a log that expects this broker to be the leader. See Route.WithExpectedLeader.
+func (l Log) WithExpectedLeader(broker int32) Log { return Log{l.route.WithExpectedLeader(broker)} }
 
 // Find returns the batch that fills a slot. It is nil if the search has not found one.
 func (l Log) Find(ctx context.Context, s Search) (found Found, err error) {

@@ -42,7 +42,7 @@ type Job struct {
 // of its own.
 type round struct {
 	jobs []*Job
-	// preparing counts the jobs that have not written, ended or called TakeTime yet. The writes go when it is 0.
+	// preparing counts the jobs that have not written, ended or called LeaveRound yet. The writes go when it is 0.
 	preparing int
 }
 
@@ -139,8 +139,9 @@ func (j *Job) records() (count int) {
 	return count
 }
 
-// TakeTime tells the other jobs of the round not to wait for this one. The filter must call it before it waits for another job.
-func (j *Job) TakeTime() {
+// LeaveRound lets the other jobs of the round write without waiting for this one. The filter calls it before slow work. It
+// must call it before it waits for another job, or the two could wait for each other.
+func (j *Job) LeaveRound() {
 	j.set.change(func() {
 		j.stopPreparing()
 		j.round = nil

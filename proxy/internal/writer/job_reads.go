@@ -19,7 +19,7 @@ func (j *Job) Log() kafkalog.Log { return kafkalog.LogOver(leaderRoute{j}) }
 
 type leaderRoute struct{ job *Job }
 
-func (r leaderRoute) Believing(int32) kafkalog.Route { return r }
+func (r leaderRoute) WithExpectedLeader(int32) kafkalog.Route { return r }
 
 func (r leaderRoute) Run(_ context.Context, f func(*kafkalog.Reader) error) error {
 	for {

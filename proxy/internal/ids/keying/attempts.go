@@ -65,7 +65,7 @@ func (j *job) beginAttempt() (other *attempt) {
 // awaitAttempts returns when the job may claim its ids.
 func (j *job) awaitAttempts() error {
 	for other := j.beginAttempt(); other != nil; other = j.beginAttempt() {
-		j.w.TakeTime()
+		j.w.LeaveRound()
 		if j.awaitAttempt(other); j.ctx.Err() != nil {
 			return j.ctx.Err()
 		}

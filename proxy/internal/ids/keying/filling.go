@@ -37,7 +37,7 @@ func (j *job) beginWait() {
 	j.noteWaitForKafka()
 	if j.waitsSince.IsZero() {
 		j.waitsSince = time.Now()
-		j.w.TakeTime()
+		j.w.LeaveRound()
 	}
 }
 

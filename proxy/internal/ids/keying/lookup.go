@@ -125,7 +125,7 @@ func (j *job) olderOwner() *job {
 // batch needs a new verdict.
 func (j *job) awaitOwner(owner *job) error {
 	kb := j.kb
-	j.w.TakeTime()
+	j.w.LeaveRound()
 	select {
 	case <-owner.done:
 	case <-j.ctx.Done():

@@ -39,7 +39,7 @@ func (j *job) findOriginals(all []originals.Original) error {
 	if j.cfg.Cluster.Guarded() {
 		return nil
 	}
-	j.w.TakeTime()
+	j.w.LeaveRound()
 	id := j.kb.Identity
 	id.Topic, id.Exact, id.Sequences = j.kb.Topic, j.kb.Rule.RejectConflicts, false
 	j.cfg.Originals.Find(j.ctx, &id, all)

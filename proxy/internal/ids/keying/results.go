@@ -137,7 +137,7 @@ func (j *job) repeatedSuccess(offset int64) wire.PartitionResponse {
 		return a
 	}
 	j.hasAskedLog = true
-	j.w.TakeTime()
+	j.w.LeaveRound()
 	log := (&kafkalog.ClientConn{Ask: j.w.Ask}).Reader(j.kb.Topic, at.Index)
 	if lacksStart {
 		if start, err := log.Start(j.ctx); err == nil {

@@ -177,7 +177,7 @@ func (j *job) isLastTurn() bool {
 func (j *job) carryOut() (isOver bool, err error) {
 	kb, v := j.kb, &j.kb.Verdict
 	if !j.isLastTurn() || kb.Missing != keys.LacksNothing || v.Refusal != nil {
-		j.w.TakeTime()
+		j.w.LeaveRound()
 	}
 	switch {
 	case j.splitIfNeeded():

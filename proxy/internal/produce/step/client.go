@@ -216,5 +216,5 @@ func (c *Client) NoteLogStart(at topics.Partition, start int64) {
 // LeaderLog returns the log of a partition to which the client has just written, over Oncegate's own
 // connections. Any goroutine may call it.
 func (c *Client) LeaderLog(topic string, index int32) kafkalog.Log {
-	return c.Common.Leaders.Log(c.Common.Cluster, topic, index).Believing(c.Endpoint.Node)
+	return c.Common.Leaders.Log(c.Common.Cluster, topic, index).WithExpectedLeader(c.Endpoint.Node)
 }
