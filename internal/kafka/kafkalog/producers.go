@@ -63,8 +63,11 @@ func (r *Reader) LastBatches(ctx context.Context, producerID int64, since time.T
 	return batches, nil
 }
 
-// lastBatches does the work of LastBatches. It also reports whether a batch that it has read has the
-// broker's timestamp (LogAppendTime).
+// lastBatches searches the end of the log for a producer's last batches, and returns them oldest first. Kafka can only be
+// read forwards, so each step reads a longer end of the log, until it has enough batches or reaches a limit.
+//
+// logAppendTime reports whether any batch that was read has the broker's timestamp. since may then be from another clock than
+// the log's, so LastBatches searches again from an earlier time.
 func (r *Reader) lastBatches(ctx context.Context, producerID int64, since time.Time, maxBytes int) (batches [][]byte, logAppendTime bool, err error) {
 	end, err := r.Offset(ctx, AsReplica, Newest)
 	if err != nil && !IsTemporary(err) { // not every service answers a replica's request

@@ -51,6 +51,15 @@ var errSilent = errors.New("the topic's leader does not answer")
 
 // Producer writes to one topic with acks=all. It carries out what its outbox decides, with one request in flight for each leader.
 // It is safe for concurrent use.
+//
+// It is not franz-go's producer, because the letters of many clients share it, and each client waits for its own:
+//
+//   - A call fails only after a time without progress. franz-go's timeout counts from when a record was queued. With such a
+//     deadline, letters fail behind a slow broker, their clients send the repeats again, and the queue only grows.
+//   - The letters of a client that has gone are dropped, and all others stay. When franz-go cancels a record, it fails all
+//     that wait for the same partition.
+//   - After a second of silence, it asks other brokers who leads, and leaves a former leader that hangs. So a client's write
+//     need not wait for a request's timeout; see followLeaders.
 type Producer struct {
 	// OnThrottle may be set before the first Send. It is told for how long a quota holds back the next request.
 	OnThrottle func(time.Duration)

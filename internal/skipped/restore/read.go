@@ -257,7 +257,9 @@ func (j *Job) storedOf(ctx context.Context, c *chooser, b *audit.Batch) (entries
 	return entries, all, nil
 }
 
-// noteRule adds a letter's rule to those whose ids are read. They show whether the topic has its original.
+// noteRule prepares the search for a letter's original in a run with --by. The two have the same id under the rule that has
+// skipped the letter, but perhaps not under By. So noteRule adds that rule's identity to j.rules, and readByRules then reads
+// each message's id under it, too. The entry is nil if the identity is invalid, or needs a Schema Registry that is not set.
 func (j *Job) noteRule(rule string) {
 	if _, noted := j.rules[rule]; noted || j.By == nil || j.OnlyConflicts {
 		return

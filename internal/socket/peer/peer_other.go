@@ -29,7 +29,7 @@ func Last(conn net.Conn, written int64) int64 { return Received(conn, written) }
 // Unread can't ask the kernel on this system: nothing counts as waiting.
 func Unread(net.Conn) int { return 0 }
 
-// Widen does nothing on this system.
+// Widen would let a connection's receive buffer grow again after Narrow. It does nothing on this system.
 func Widen(net.Conn) {}
 
 // Narrow does nothing on this system.

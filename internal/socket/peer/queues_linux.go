@@ -29,7 +29,8 @@ func Narrow(conn net.Conn) {
 	_ = control(inner(conn), func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) })
 }
 
-// Widen lets the kernel choose the size of the receive buffer again. That needs Linux 5.15.
+// Widen undoes Narrow for a fast connection, whose throughput a small receive buffer would limit. The kernel may then
+// let the buffer grow again. Before Linux 5.15, it does nothing.
 func Widen(conn net.Conn) {
 	_ = control(inner(conn), func(fd int) error { return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, 0) })
 }

@@ -56,7 +56,11 @@ func (s *backend) moveCheckpoint(ctx context.Context, sh *shard, incarnation str
 	return err
 }
 
-// raiseCheckpoint returns false if the master has no checkpoint. If it refuses, more ids are sent after a failover.
+// raiseCheckpoint records on a master that it has all ids below number, so that they need not be sent again after a
+// failover. It never creates the checkpoint: exists is false if the master has none, as after it was emptied.
+//
+// If the checkpoint is stuck, or the master refuses the command, the old number stays. That is no error: it only means that
+// more ids are sent after a failover.
 func (sh *shard) raiseCheckpoint(ctx context.Context, conn *redis.Conn, number uint64) (exists bool, err error) {
 	c := &sh.checkpoint
 	if c.isStuck {

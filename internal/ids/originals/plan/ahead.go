@@ -44,7 +44,11 @@ type Ahead struct{ credit int64 }
 // NoteUsed records the first use of so many records that were read ahead.
 func (a *Ahead) NoteUsed(count int) { a.credit = min(a.credit+int64(count)*creditByUse, maxCredit) }
 
-// Widen plans the Fetch at an offset, for which the sizer has chosen a size. It stops at what is cached.
+// Widen makes a Fetch for originals larger, so that it also brings the records around them. Later repeats may need those,
+// and then save a round trip. first and size describe the Fetch that is needed now.
+//
+// The added records are paid for with credit. They stay within d.Within, and end where the cache has a record. The Fetch
+// stays as it is if the write wants few originals, or if only a few batches would be added.
 func (a *Ahead) Widen(first int64, size int32, s *Sizer, d Demand, isCached func(int64) bool) Read {
 	read := Read{From: first, Size: size, Needed: Range{0, noEnd}}
 	if d.Count < manyOriginals || s.batches == 0 {

@@ -54,7 +54,9 @@ func (l *Ledger) pageOf(key Key) *page {
 	return &l.pages[slices.IndexFunc(l.pages, func(p page) bool { return p.has(key) })]
 }
 
-// fit halves the page in memory if it is too large.
+// fit keeps the ledger's memory near its limit. If the conflicts take more, it splits the current page in two, by one more
+// bit of their keys. It keeps one half, and forgets the conflicts of the other. A later pass over the records counts those;
+// see NextPass.
 func (l *Ledger) fit() {
 	if l.limit == 0 || l.size <= l.limit || len(l.conflicts) < 2 {
 		return

@@ -27,8 +27,13 @@ func (k *Keys) Submit(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) 
 	return k.submit(kb, kb.Table.LookUp(kb.Records), mayBeForgotten)
 }
 
-// SubmitIfCompared sets the batch's verdict as Submit gives it, unless it returns MissingOriginals. It is one step, since a
-// batch under an earlier rule may store an id at any time.
+// SubmitIfCompared decides on a batch, but only if each of its known ids can be compared with its original. That tells
+// repeats from conflicts. It sets kb.Verdict as Submit gives it, and returns nil.
+//
+// An id that was stored under another compare= lacks the digests for that comparison. Then nothing is decided, and the
+// result lists the originals to read from Kafka. The caller passes them to Batch.NoteOriginals, and calls again.
+//
+// The check and the decision share one lock, since a batch under an earlier rule may store such an id at any time.
 func (k *Keys) SubmitIfCompared(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) (missing []originals.Original) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

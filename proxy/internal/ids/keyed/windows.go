@@ -46,7 +46,8 @@ func (k *Keys) share(m *keys.Memory, observe bool, now int64) {
 	m.Sweep(now)
 }
 
-// reshare divides the memories again after the rules have changed.
+// reshare applies changed rules to the ids in memory. Each rule gets a share of the memory, with its own window, and each
+// topic goes to the share of its new rule. Ids that are older than their new window are forgotten.
 func (k *Keys) reshare(now int64) {
 	k.store.beforeNewRules(now)
 	k.share(k.enforced, false, now)

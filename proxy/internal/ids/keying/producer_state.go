@@ -74,8 +74,12 @@ func startsAtOrBefore(batches [][]byte, kb *keyed.Batch) bool {
 // maxSearchBytes is how many bytes at the end of a partition are read in one step to find a producer's batches.
 const maxSearchBytes = 64 << 20
 
-// lastBatches reads the producer's batches that may hold the records of its retries. It does so even if
-// last is nil: some brokers list only transactional producers.
+// lastBatches finds out what an idempotent producer has stored lately, so that its retries are recognised even if an earlier
+// Oncegate process wrote their first attempts. It reads the producer's last batches from the log, and returns their sequence
+// numbers and the ids of their records.
+//
+// last is what the leader remembers of the producer. The log is read even if that is nil, since some brokers list only
+// transactional producers.
 func (s *Step) lastBatches(ctx context.Context, r *kafkalog.Reader, kb *keyed.Batch, last *kafkalog.Producer) (all []keys.Logged, err error) {
 	since := kb.OldestTimestamp
 	isRetry := false // as far as the sequence numbers show

@@ -180,7 +180,8 @@ func (s *Step) hasTracked(window *dedup.Key) bool {
 	return false
 }
 
-// noteRule records the rule of a batch in the history. rule is nil unless it is enforced.
+// noteRule remembers under which rule an idempotent producer has sent a batch. If the rules change, chooseRule can then give
+// a retry the rule of its first attempt. rule is nil unless it is enforced.
 func (rc *ruleChooser) noteRule(part *wire.ProducePartition, b *step.Batch, rule *keyed.Rule) {
 	isLocal := b.Disposition == step.Local
 	switch {
