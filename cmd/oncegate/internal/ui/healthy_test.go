@@ -38,8 +38,9 @@ func TestAHealthyPageAndKafkaDown(t *testing.T) {
 		}
 	}
 	b.do(chromedp.Navigate(page))
-	b.until("the figures add up", `/Protected[^]*Duplicates stopped\s+2\s[^]*2 repeats skipped by a rule\s+New messages\s+6\s[^]*Messages\s+8\s+New id, stored\s+6\s+Known id, skipped\s+2/.test(document.body.innerText)`)
-	b.until("the repeats are compared", `/2 repeats were compared with their originals: no difference/.test(document.body.innerText)`)
+	b.until("the figures add up", `/Protected[^]*Duplicates stopped\s+2\s+messages that Kafka alone would have stored twice: repeats skipped by a rule\s+New messages\s+6\s[^]*Messages\s+8\s+New id, stored\s+6\s+Known id, skipped\s+2/.test(document.body.innerText)`)
+	b.until("the repeats are compared", `/In a sample, repeats equal their originals/.test(document.body.innerText)`)
+	b.until("the rule counts them only once", `(text => text.includes('Skipped messages are kept in left-out.') && !/[1-9]/.test(text))(document.querySelector('.among').innerText)`)
 	b.until("there is no advice", `!/What to do|notice|restore/.test(document.body.innerText)`)
 	b.until("the limits take one sentence", `(p => p.innerText.length < 120 && p.querySelector('a').href === location.origin + '/unseen.html')(document.querySelector('.unseen'))`)
 	b.checkLooks("healthy")

@@ -111,7 +111,7 @@ func TestRules(t *testing.T) {
 	send("shop", "orders", `{"id":"secret%d"}`, 0, 1200)
 	send("<b>shop", "orders", `{"id":"secret%d"}`, 7, 8)
 	for i, texts := range [][]string{
-		{"Messages 1,201 New id, stored 1,200 Known id, skipped 1 No id, stored 0 1 repeat was compared with its original: no difference beyond times, traces and random ids. Its window", "1,200 ids in memory."},
+		{"Messages 1,201 New id, stored 1,200 Known id, skipped 1 No id, stored 0 In a sample, repeats equal their originals, apart from times, traces and random ids. Its window", "1,200 ids in memory."},
 		{"clicks header:<img/src=x> enforce conflict=reject", "No id, stored 12 Rejected 0", "Most messages have no id: header:<img/src=x> is missing."},
 		{"observe Messages 30 New id, stored 1 Known id, would be skipped 29", "29 conflicts among them", "repeats with a change, or the rule is wrong"},
 	} {

@@ -164,11 +164,13 @@ function fillProgress(label, progress) {
   bar.value = progress.read;
 }
 
-// sampledOf returns sentences about the sample of a rule's repeats.
+// sampledOf returns sentences about the sample of a rule's repeats. Its size is left out, since it would read as one more
+// count of the skipped messages.
 function sampledOf({compared, differing, differ_in: parts, unread}) {
+  const who = differing < compared ? 'some repeats differ from their originals' : 'each repeat differs from its original';
   return [
-    compared > 0 && `${plural(compared, 'repeat was compared with its original', 'repeats were compared with their originals')}:`,
-    compared > 0 && (differing > 0 ? `${plural(differing, 'differs', 'differ')} in ${parts.join(', ')}.` : 'no difference beyond times, traces and random ids.'),
+    differing > 0 && `In a sample, ${who} in ${parts.join(', ')}.`,
+    differing === 0 && compared > 0 && 'In a sample, repeats equal their originals, apart from times, traces and random ids.',
     unread > 0 && `${plural(unread, 'original', 'originals')} could not be read.`,
   ];
 }
@@ -192,7 +194,7 @@ function fillRule(item, [r, inDoubt]) {
   put(among, [
     r.conflicts > 0 && `${plural(r.conflicts, 'conflict', 'conflicts')} among them: a known id, but ${r.compare ? 'a difference in the compared parts' : 'other content'}.`,
     ...sampledOf(r.sampled_repeats),
-    dead?.written > 0 && `${plural(dead.written, 'skipped message is', 'skipped messages are')} kept in ${dead.topic}.`,
+    dead?.written > 0 && `Skipped messages are kept in ${dead.topic}.`,
     Number.isInteger(dead?.open_conflicts) && `Open conflicts: ${dead.open_conflicts > 10000 ? 'more than 10,000' : number(dead.open_conflicts)}.`,
   ].filter(Boolean).join(' '));
   among.className = inDoubt && r.conflicts > 0 ? 'among odd' : 'among';
@@ -319,13 +321,14 @@ function plot(svg, values, name, text) {
   svg.setAttribute('aria-label', `${name} in the last minutes; the most in 5 seconds: ${text(most)}`);
 }
 
-// partsOfStopped says what the stopped duplicates were. The first part is also among the skipped messages of the rules.
-function partsOfStopped(m) {
-  const byRule = m.id - m.id_retry, retries = m.id_retry + m.retry + m.sent_again;
-  return [
-    byRule > 0 && `${plural(byRule, 'repeat', 'repeats')} skipped by a rule`,
-    retries > 0 && `${plural(retries, 'retry', 'retries')} after a lost answer or an error`,
-  ].filter(Boolean).join(' + ');
+// kindsOfStopped says what the stopped duplicates were. It gives no numbers: the rules' own counts are close to them, but
+// include conflicts.
+function kindsOfStopped(m) {
+  const kinds = [
+    m.id > m.id_retry && 'repeats skipped by a rule',
+    m.id_retry + m.retry + m.sent_again > 0 && 'retries after a lost answer or an error',
+  ].filter(Boolean);
+  return kinds.length ? `: ${kinds.join(', and ')}` : '';
 }
 
 // protectedDetail explains the number of new messages, also where it is 0 beside thousands of repeats.
@@ -335,14 +338,9 @@ function protectedDetail(t) {
   return t.records_protected === 0 && hasRepeats ? 'none yet: each message so far was skipped' : 'sent to Kafka with protection';
 }
 
-// harmless describes the messages that were sent twice, but don't count as stopped duplicates.
+// harmless explains why the retries of idempotent producers don't count as stopped duplicates.
 function harmless(m) {
-  const parts = [
-    m.idempotent && `${number(m.idempotent)} sent again (Kafka would have stopped these, too)`,
-    m.unsure && `${number(m.unsure)} that might not have become duplicates`,
-    m.conflicts && `${number(m.conflicts)} skipped with a known id but other content`,
-  ].filter(Boolean);
-  return parts.length ? `Not counted: ${parts.join(', ')}` : '';
+  return m.idempotent ? `Not counted: ${number(m.idempotent)} sent again (Kafka would have stopped these, too)` : '';
 }
 
 function show(state) {
@@ -357,8 +355,8 @@ function show(state) {
   const mayLack = t.duplicates_stopped > 0 && state.notices.some(n => n.level === 'may_be_lost');
   get('stopped').classList.toggle('doubted', mayLack);
   put(get('stopped'), number(t.duplicates_stopped));
-  put(get('stopped-detail'), mayLack ? 'skipped as repeats, but some may be missing' : 'messages that Kafka alone would have stored twice');
-  put(get('stopped-parts'), partsOfStopped(t.messages));
+  put(get('stopped-detail'), mayLack ? 'skipped as repeats, but some may be missing'
+    : `messages that Kafka alone would have stored twice${kindsOfStopped(t.messages)}`);
   put(get('harmless'), harmless(t.messages));
   put(get('protected'), number(t.records_protected));
   put(get('protected-detail'), protectedDetail(t));
