@@ -43,12 +43,20 @@ window, and its original is gone, it stays out unless --id names it; the dry run
 You can run these commands again. Name Kafka's brokers, not an Oncegate. TLS and the login have
 the same settings as in the proxy.
 
-Exit code 0: done; 1: done, but some were not put back that may be missing: their partition is
-missing, they may be older than their record key's value in a compacted topic, their original
-is gone, they are too old to tell, no dead letter has an --id, --by is the identity of the
-rule that skipped them, or --letter names a dismissed one; 2: it could not run, did not
-finish, or --letter names a repeat. With --conflicts, a true repeat whose original has expired
-is only counted.
+Exit code 0: done; 1: a message may still be missing; 2: the command could not run, or did
+not finish.
+
+The exit code is 1 if a message was not put back for one of these reasons:
+
+  * The topic lacks its partition.
+  * Its record key may have a newer value, as on a compacted topic.
+  * Its original is gone, or it is too old to tell whether the topic has had it.
+  * It is a conflict, and --by names the same identity as the rule that skipped it.
+  * --letter names it, but it is dismissed, or the rule can't compare it.
+  * --id names it, but no dead letter has that id.
+
+With --conflicts, a repeat whose original has expired is only counted, and does not cause
+exit code 1. If --letter names a single repeat, nothing is written, and the exit code is 2.
 
 `
 
