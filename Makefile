@@ -53,6 +53,9 @@ packages: ## only the archives and Debian packages of a release, in dist/; PLATF
 release: ## builds a release in dist/: first archives and Debian packages, then the image and the chart; PLATFORMS=linux/amd64 limits it
 	packaging/release.sh
 
+publish: ## builds a release, and pushes its image and its chart to REGISTRY, such as registry.example.com/team
+	packaging/release.sh publish
+
 ## The three levels of tests; the third is release-check
 
 # A folder has this name, too.
@@ -150,7 +153,7 @@ tools: ## installs what `make test` needs and this machine lacks, on Debian and 
 
 more-tools: tools ## the same for all other tests
 	@test/install.sh krb5kdc=krb5-kdc kadmin.local=krb5-admin-server iptables=iptables ip=iproute2 curl=curl jq=jq git=git npm=npm python3=python3 \
-		chromium=chromium zsh=zsh fish=fish
+		chromium=chromium zsh=zsh fish=fish docker-registry=docker-registry
 	@python3 -c 'import ensurepip' 2>/dev/null || test/install.sh ensurepip=python3-venv
 
 include test/full.mk

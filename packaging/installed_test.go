@@ -59,8 +59,10 @@ func TestInstalled_Long(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(c.manual, "docs/operating.md")); err != nil {
 				t.Error(err)
 			}
-			if _, err := os.Stat(filepath.Join(c.manual, "test")); err == nil {
-				t.Error("files of test/ are shipped")
+			for _, folder := range []string{"cmd", "dedup", "internal", "proxy", "test"} {
+				if _, err := os.Stat(filepath.Join(c.manual, folder)); err == nil {
+					t.Errorf("files of %s/ are shipped", folder)
+				}
 			}
 
 			plan := kafka.Plan(t, lostAcks)

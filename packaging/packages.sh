@@ -17,7 +17,9 @@ trap 'rm -rf "$work"' EXIT
 
 # The man page asks the program. This machine's released binary answers, so that nothing is compiled twice.
 host=$(go env GOHOSTOS)/$(go env GOHOSTARCH)
+echo "== compiling for $host; with empty caches, each platform takes some minutes"
 GOOS=${host%/*} GOARCH=${host#*/} packaging/build.sh "$work/oncegate" "$VERSION" "$commit"
+echo "== writing the man page and the manual"
 packaging/man.sh "$work/oncegate" >"$work/oncegate.1"
 packaging/manual.sh "$work/manual"
 
@@ -25,13 +27,14 @@ for platform; do
   export GOOS=${platform%/*} GOARCH=${platform#*/}
   name=oncegate_${VERSION}_${GOOS}_$GOARCH
   root=$work/$name
-  echo "== $name"
   mkdir "$root"
   if [ "$platform" = "$host" ]; then
     cp "$work/oncegate" "$root/"
   else
+    echo "== compiling for $platform"
     packaging/build.sh "$root/oncegate" "$VERSION" "$commit"
   fi
+  echo "== packing $name"
   CGO_ENABLED=0 packaging/licenses.sh "$root/licenses"
   cp -r "$work/oncegate.1" packaging/completion "$work/manual"/* "$root/"
   packaging/tar.sh -C "$work" "$name" | gzip -n >"$to/$name.tar.gz"

@@ -192,7 +192,7 @@ func TestReleaseNotes(t *testing.T) {
 // None is published, and anyone could register them.
 func TestNoUnpublishedAddress(t *testing.T) {
 	t.Parallel()
-	files, err := exec.Command("git", "ls-files", "--", ".", "../charts", "../Dockerfile", "../cmd/oncegate/internal/telemetry/page", ":!tools", ":!*.go").Output()
+	files, err := exec.Command("git", "ls-files", "--", ".", "../charts", "../Dockerfile", "../.github", "../SECURITY.md", "../cmd/oncegate/internal/telemetry/page", ":!tools", ":!*.go").Output()
 	if err != nil {
 		t.Skipf("this is no clone: %v", err)
 	}
@@ -208,10 +208,10 @@ func TestNoUnpublishedAddress(t *testing.T) {
 	}
 }
 
-// The image's archive is made by a program in the module of the tools.
-func TestImageTool(t *testing.T) {
+// The programs that write and push the image are in the module of the tools.
+func TestTools(t *testing.T) {
 	t.Parallel()
-	if text, err := exec.Command("go", "test", "-C", "tools", "-vet=off", "./image").CombinedOutput(); err != nil {
+	if text, err := exec.Command("go", "test", "-C", "tools", "-vet=off", "./image", "./publish").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, text)
 	}
 }

@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
 # Builds a release in dist/. The archives and the Debian packages come first, since most users need
-# nothing else. Then come the SBOMs, the image as an OCI archive, and the chart, whose tools take
-# much longer to fetch and build. It needs neither root nor Docker.
-# With the argument "packages", it ends after the first part.
+# nothing else. Then come the SBOMs, the image as an OCI archive, and the chart, which need
+# further tools. It needs neither root nor Docker.
+# With the argument "packages", it ends after the first part. With "publish", it also pushes the
+# image and the chart to REGISTRY, and first checks that it will be able to.
 #
 # The version is the tag of the commit that is checked out. Without a tag, it is the chart's.
 # PLATFORMS limits the platforms, as in PLATFORMS=linux/amd64.
@@ -15,19 +16,41 @@ read -ra platforms <<<"$(tr ', ' '\n' <<<"${PLATFORMS:-$known}" | sort -u | xarg
 for platform in "${platforms[@]:-none}"; do
   [[ " $known " = *" $platform "* ]] || fail "PLATFORMS has $platform; known are $known"
 done
-[ -z "$(git status --porcelain)" ] || fail "some changes are not committed"
+mapfile -t linux < <(printf '%s\n' "${platforms[@]}" | grep ^linux/)
+if [ "${1:-}" = publish ]; then
+  [ -n "${REGISTRY:-}" ] || fail "REGISTRY is missing. Name a registry and your path in it, as in: make publish REGISTRY=registry.example.com/team"
+  [ ${#linux[@]} -gt 0 ] || fail "the image is for Linux, and PLATFORMS has only ${platforms[*]}"
+fi
+changes=$(git status --porcelain) || fail "a release needs a clone, since it names its commit"
+[ -z "$changes" ] || fail "some changes are not committed:"$'\n'"$changes"
 if tag=$(git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null); then
   VERSION=${tag#v}
-  notes=$(packaging/notes.sh "$VERSION")
+  # Helm takes no other versions.
+  number='(0|[1-9][0-9]*)'
+  [[ $VERSION =~ ^$number\.$number\.$number(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?$ ]] || fail "the tag $tag is no version such as v1.2.3 or v1.2.3-rc.1"
 else
   VERSION=$(sed -n 's/^version: //p' charts/oncegate/Chart.yaml)
   [[ $VERSION = *-dev ]] || fail "this commit has no tag such as v1.2.3, and the chart's version $VERSION does not end with -dev"
   echo "this commit has no tag such as v1.2.3, so the version is $VERSION"
-  notes=$(packaging/notes.sh Unreleased 2>/dev/null) || notes="The changelog has no changes since the last release."
+fi
+if [[ ${VERSION%%+*} = *-* ]]; then # a prerelease needs no section of its own
+  notes=$(packaging/notes.sh "$VERSION" 2>/dev/null || packaging/notes.sh Unreleased 2>/dev/null) ||
+    notes="The changelog has no changes since the last release."
+else
+  notes=$(packaging/notes.sh "$VERSION")
 fi
 commit=$(git rev-parse HEAD)
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) # so that a second build gives the same files
 export VERSION SOURCE_DATE_EPOCH
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+publish=("$work/tools/publish" -version "$VERSION" -commit "$commit" -time "$SOURCE_DATE_EPOCH")
+if [ "${1:-}" = publish ]; then
+  echo "== checking the registry; the first time, its client is compiled"
+  go build -C packaging/tools -o "$work/tools/" ./publish
+  "${publish[@]}" -registry "$REGISTRY" check "${linux[@]}"
+fi
 
 rm -rf dist
 mkdir dist
@@ -40,14 +63,14 @@ if [ "${1:-}" = packages ]; then
   exit 0
 fi
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+echo "== compiling the tools for the SBOMs and the image"
 go build -C packaging/tools -o "$work/tools/" github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod ./image
 
 images=()
 for platform in "${platforms[@]}"; do
   os=${platform%/*} arch=${platform#*/}
   name=oncegate_${VERSION}_${os}_$arch
+  echo "== writing the SBOM for $platform"
   tar -C "$work" -xpzf "dist/$name.tar.gz"
   GOOS=$os GOARCH=$arch "$work/tools/cyclonedx-gomod" bin -json -noserial -notimestamp -version "v$VERSION" -output "dist/$name.cdx.json" "$work/$name/oncegate"
   if [ "$os" = linux ]; then
@@ -55,15 +78,18 @@ for platform in "${platforms[@]}"; do
   fi
 done
 if [ ${#images[@]} -gt 0 ]; then
+  echo "== writing the image for ${linux[*]}"
   "$work/tools/image" -version "$VERSION" -commit "$commit" -time "$SOURCE_DATE_EPOCH" -o "$work/image" "${images[@]}"
   packaging/tar.sh -C "$work/image" blobs index.json oci-layout >"dist/oncegate_${VERSION}_oci.tar"
 fi
 
-chart_tools=$(test/chart/tools.sh)
-"$chart_tools/helm" package charts/oncegate --version "$VERSION" --app-version "$VERSION" --destination "$work"
-tar -C "$work" -xmzf "$work/oncegate-$VERSION.tgz"
-packaging/tar.sh -C "$work" oncegate | gzip -n >"dist/oncegate-$VERSION.tgz"
+echo "== packing the chart"
+packaging/chart.sh >"dist/oncegate-$VERSION.tgz"
 
 (cd dist && sha256sum oncegate* >checksums.txt)
 ls -l dist
 packaging/toolchain.sh # again, where it is seen
+
+if [ "${1:-}" = publish ]; then
+  "${publish[@]}" -registry "$REGISTRY" push "$work/image" "dist/oncegate-$VERSION.tgz"
+fi

@@ -11,7 +11,7 @@ release-check: more-tools ## all stages below, in up to three hours; goes on whe
 # levels_test.go reads the commands of this target.
 release-stages: $(RELEASE_STAGES)
 
-# These stages test the binary as it is released. `make pods` builds its image with the same script.
+# These stages test the binary as it is released. `make pods` builds a release of its own.
 WITH_BINARY := long old-kafka kills stores alerts security clients chaos soak defaults recipes
 $(WITH_BINARY): export ONCEGATE_TEST_BINARY := $(CURDIR)/bin/released/oncegate
 $(WITH_BINARY): released-binary
@@ -28,7 +28,7 @@ simulate: ## the whole proxy in a simulation, with SEEDS seeds, and planted bugs
 vulncheck: ## known vulnerabilities that the binary can reach; the database comes from the Go proxy
 	$(GO) run ./test/vulncheck ./cmd/...
 
-long: ## racing producers, every table full under a memory limit, the tools beside large topics, and the installed packages
+long: ## racing producers, every table full under a memory limit, the tools beside large topics, the installed packages, and make publish
 	$(LONG) -p 1 -run _Long ./dedup/stamp ./proxy/test/keys ./test/hostile ./test/sizes ./test/kit/java ./test/kit/kafka ./packaging
 
 OLD_KAFKA = 2.8.2 3.9.2 4.0.2

@@ -1,3 +1,3 @@
-# No image is published, so each installation names its own.
+# The chart in the source knows no image.
 image:
   repository: registry.example.com/oncegate

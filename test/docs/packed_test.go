@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The manual in the archives and in the Debian package has every file that its pages link to.
+// The manual in the archives and in the Debian package has every file that its pages link to, and no source.
 func TestPackedManualHasNoDeadLinks(t *testing.T) {
 	t.Parallel()
 	folder := filepath.Join(t.TempDir(), "manual")
@@ -21,7 +21,20 @@ func TestPackedManualHasNoDeadLinks(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	packed := slices.Clone(pages(t))
+	entries, err := os.ReadDir(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	if want := "CHANGELOG.md README.md SECURITY.md charts docs examples"; strings.Join(names, " ") != want {
+		t.Errorf("the packed manual has %s, and not %s", names, want)
+	}
+	packed := slices.DeleteFunc(pages(t), func(p page) bool {
+		return slices.Contains([]string{"CONTRIBUTING.md", "docs/dev/design.md", "docs/dev/testing.md"}, p.path)
+	})
 	for i, p := range packed {
 		text, err := os.ReadFile(filepath.Join(folder, p.path))
 		if err != nil {

@@ -42,7 +42,7 @@ var languages = []string{"sh", "console", "text", "ini", "yaml", "go", "java", "
 // pages returns all pages of the manual.
 func pages(t *testing.T) (all []page) {
 	t.Helper()
-	paths := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"}
+	paths := []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md"}
 	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "examples/*/README.md", "charts/*/README.md"} {
 		found, err := filepath.Glob(root + pattern)
 		if err != nil || len(found) == 0 {

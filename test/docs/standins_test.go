@@ -247,6 +247,10 @@ func asHelm(args []string) error {
 	if onlyCheck() || args[0] != "install" {
 		return notRun("helm", args)
 	}
+	// The chart of the clone stands in for a published one, which the tests in packaging install.
+	if i := slices.Index(args, "oci://registry.example.com/team/oncegate"); i >= 0 {
+		args = slices.Replace(args, i, i+1, "charts/oncegate", "--set", "image.repository=registry.example.com/team/oncegate-image")
+	}
 	args = append(append([]string{"template"}, args[1:]...), "--kube-version", "1.37.2")
 	out, err := exec.Command(os.Getenv("REAL_HELM"), args...).CombinedOutput()
 	if err != nil {

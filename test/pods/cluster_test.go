@@ -76,11 +76,16 @@ func newSpace(t *testing.T, name string) space {
 	s := space(name)
 	must(t, s.kubectl("create", "namespace", name))
 	s.removeAfter(t)
+	s.awaitAccount(t)
+	return s
+}
+
+func (s space) awaitAccount(t *testing.T) {
+	t.Helper()
 	until(t, "pods can be created", func() bool {
 		_, err := try(s.kubectl("get", "serviceaccount", "default"))
 		return err == nil
 	})
-	return s
 }
 
 func (s space) removeAfter(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 var (
 	current = flag.String("current", "", "the folder with the image and the chart under test")
 	earlier = flag.String("earlier", "", "the folder with those of an earlier release")
+	clone   = flag.String("clone", "", "a clone from which the release under test can be published")
 	app     = flag.String("app", "", "the archive with the application's image")
 	fetch   = flag.Bool("fetch", false, "only download Kafka and Valkey")
 
@@ -38,12 +39,17 @@ func TestMain(m *testing.M) {
 	os.Exit(kafka.Main(m))
 }
 
-// load gives the cluster's nodes the image under test, the application's, and any others.
-func load(t *testing.T, others ...string) {
+func needCluster(t *testing.T) {
 	t.Helper()
 	if *current == "" || kubeconfig == "" {
 		t.Skip("NOT RUN: use `make pods`")
 	}
+}
+
+// load gives the cluster's nodes the image under test, the application's, and any others.
+func load(t *testing.T, others ...string) {
+	t.Helper()
+	needCluster(t)
 	for _, archive := range append(others, filepath.Join(*current, "image.tar"), *app) {
 		loadImage(t, archive)
 	}

@@ -11,15 +11,13 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// TestManual follows "From nothing to a first pod" in docs/kubernetes.md. Only its first step, the
-// push to a registry, is replaced: the nodes get the image directly.
+// TestManual follows "From nothing to a first pod" and "Run a command as a Job" in docs/kubernetes.md.
 func TestManual(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in the short form")
 	}
-	load(t)
 	steps := firstSteps(t)
-	install, annotate, verify := steps[1], steps[2], steps[3]
+	install, annotate, verify := publish(t, steps[0]), steps[1], steps[2]
 	s := newStage(t, "manual")
 	ours, control := s.control(t, "payments"), s.control(t, "control")
 	nameKafka(t, ours.bootstrap)
@@ -34,15 +32,18 @@ func TestManual(t *testing.T) {
 		t.Helper()
 		// The reader works in the application's namespace.
 		c := command("bash", "-ec", `kubectl() { command kubectl --namespace "$0" "$@"; }`+"\n"+script, string(s.space))
-		c.Dir = *current
+		c.Dir = t.TempDir()
 		return must(t, c)
 	}
-	shell(install)
+	install.allowPulls(t, r.space)
+	install.allowPulls(t, s.space)
+	shell(install.script)
 
 	var template struct{ Metadata struct{ Annotations object } }
 	check(t, yaml.Unmarshal([]byte(annotate), &template))
 	ours.annotations = template.Metadata.Annotations
 	deploy(t, 1, ours, control)
+	install.expectImage(t, r, ours)
 	for line := range strings.Lines(strings.TrimSpace(verify)) {
 		script, want, _ := strings.Cut(line, "# ")
 		if got := shell(script); strings.TrimSpace(got) != strings.TrimSpace(want) {
@@ -53,14 +54,37 @@ func TestManual(t *testing.T) {
 	end(t, ours, control)
 	ours.expectOnce(t)
 	control.expectDuplicates(t)
+
+	// The Job gets the rule of an application, whose topics have no conflicts.
+	manifest, run := toolsJob(t)
+	const inject = `oncegate.io/inject: "true"`
+	manifest = replace(t, manifest, inject, inject+"\n        oncegate.io/env.IDEMPOTENCY_KEYS: payments json:id enforce dead-letter=payments-skipped")
+	s.kafka.CreateTopic(t, "payments", 1, nil)
+	s.kafka.CreateTopic(t, "payments-skipped", 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
+	borrow(t, "busybox:1.37", "sleep")
+	shell("kubectl apply -f - <<'END'\n" + manifest + "END")
+	until(t, "the Job runs", func() bool {
+		return s.get(t, "{.items[*].status.phase}", "pods", "--selector", "job-name=oncegate-tools") == "Running"
+	})
+	t.Log(shell(run + " 2>&1"))
+	if limit := s.get(t, "{.items[*].spec.initContainers[-1].resources.limits.memory}", "pods", "--selector", "job-name=oncegate-tools"); limit != "4Gi" {
+		t.Errorf("the Job's sidecar may use %s of memory", limit)
+	}
+}
+
+// toolsJob returns the manifest and the command of "Run a command as a Job".
+func toolsJob(t *testing.T) (manifest, command string) {
+	t.Helper()
+	s := step{text: section(t, "docs/kubernetes.md", "Run a command as a Job")}
+	return blocks(s.text)[0], s.quoted(t, "kubectl exec job/")
 }
 
 // firstSteps returns the code blocks of "From nothing to a first pod".
 func firstSteps(t *testing.T) []string {
 	t.Helper()
 	steps := blocks(section(t, "docs/kubernetes.md", "From nothing to a first pod"))
-	if len(steps) != 4 {
-		t.Fatalf("the manual has %d steps, and this test knows 4", len(steps))
+	if len(steps) != 3 {
+		t.Fatalf("the manual has %d steps, and this test knows 3", len(steps))
 	}
 	return steps
 }
@@ -69,6 +93,8 @@ func firstSteps(t *testing.T) []string {
 func TestPagesHaveTheirSteps(t *testing.T) {
 	t.Parallel()
 	firstSteps(t)
+	toolsJob(t)
+	privateRegistry(t).quoted(t, "--set 'image.pullSecrets")
 	readExample(t)
 }
 

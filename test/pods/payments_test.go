@@ -20,14 +20,13 @@ const payments space = "payments"
 // TestPayments follows steps 1 to 4 of examples/payments/README.md, with a private CA. The manifest,
 // the commands and the expected counts are read from that folder.
 //
-// The node reaches no registry. So it gets Oncegate's image directly, and the images of Valkey and
-// kcat are made of this machine's programs.
+// The node reaches no public registry, so the images of Valkey and kcat are made of this machine's programs.
 func TestPayments(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in the short form")
 	}
-	load(t)
 	e := readExample(t)
+	install := publish(t, e.install)
 	valkey, err := redis.Valkey.Program()
 	check(t, err)
 	borrow(t, "valkey/valkey:9.1", valkey, "rm")
@@ -43,9 +42,12 @@ func TestPayments(t *testing.T) {
 		s.removeAfter(t)
 	}
 	chart.uninstallAfter(t)
+	install.allowPulls(t, chart.space)
+	r.run(t, install.script)
 	for _, script := range e.prepare {
 		r.run(t, script)
 	}
+	install.allowPulls(t, payments)
 	r.write(t, "payments.yaml", e.manifests[0])
 	verdict := r.run(t, e.apply)
 	if strings.Contains(verdict, "there are no records in drill") { // the page says to repeat the check then
@@ -151,7 +153,8 @@ func borrow(t *testing.T, image string, programs ...string) {
 
 // example is what the test takes from examples/payments.
 type example struct {
-	prepare               []string // the commands before the manifest
+	install               string   // the two commands
+	prepare               []string // the other commands before the manifest
 	apply, killPod, count string   // commands, too
 	emptyStore            string
 	forward, page         string // a command, and the address that it opens
@@ -165,8 +168,8 @@ func readExample(t *testing.T) (e example) {
 	topics := readStep(t, "2. Create the topics and the ACLs", 1)
 	apply := readStep(t, "3. Apply the manifest", 1)
 	drill := readStep(t, "4. Run the drill", 3)
+	e.install = install.blocks[0]
 	e.prepare = []string{
-		without(t, install.blocks[0], "docker "),
 		topics.blocks[0],
 		apply.quoted(t, "kubectl create namespace"),
 		apply.quoted(t, "kubectl create secret"),

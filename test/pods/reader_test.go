@@ -18,7 +18,7 @@ import (
 )
 
 // reader has what examples/payments/README.md expects of its reader: three brokers with TLS, logins and ACLs,
-// Kafka's tools, and a folder with the chart, ca.pem and admin.properties.
+// Kafka's tools, and a folder with ca.pem and admin.properties.
 type reader struct {
 	dir       string
 	kafka     *kafka.Cluster
@@ -30,7 +30,6 @@ const scramModule = "org.apache.kafka.common.security.scram.ScramLoginModule"
 func newReader(t *testing.T) *reader {
 	t.Helper()
 	r := &reader{dir: t.TempDir()}
-	check(t, os.CopyFS(filepath.Join(r.dir, "charts"), os.DirFS(filepath.Join(*current, "charts"))))
 	ca := secured.NewAuthority(t)
 	r.write(t, "ca.pem", readFile(t, ca.CAFile()))
 	cert, key := ca.Issue(t, "kafka", time.Now().Add(time.Hour), host)

@@ -32,8 +32,15 @@ fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
+# Writes image.tar to the folder $1, from the OCI layout in $1/image. A registry would give the image its name.
+name_image() {
+  sed -i "s|\"org.opencontainers.image.ref.name\": *\"\([^\"]*\)\"|\"io.containerd.image.name\": \"registry.example.com/oncegate:\1\", &|" "$1/image/index.json"
+  tar -C "$1/image" -cf "$1/image.tar" blobs index.json oci-layout
+  rm -r "$1/image"
+}
+
 # Writes the chart and the image of the source in $1 to the folder $2. Its commit is $3, and $4 is
-# added to the image's tag. These are the steps of packaging/release.sh.
+# added to the image's tag. The release script of an earlier commit may be unable to write an image.
 build() (
   version=$(sed -n 's/^version: //p' "$1/charts/oncegate/Chart.yaml")$4
   mkdir -p "$2/charts"
@@ -41,11 +48,9 @@ build() (
   packaging/build.sh "$2/root/oncegate" "$version" "$3"
   CGO_ENABLED=0 packaging/licenses.sh "$2/root/licenses"
   go run -C "$root/packaging/tools" ./image -version "$version" -commit "$3" -o "$2/image" "$(go env GOARCH)=$2/root"
-  # A registry would give the image its name.
-  sed -i "s|\"org.opencontainers.image.ref.name\"|\"io.containerd.image.name\": \"registry.example.com/oncegate:$version\", &|" "$2/image/index.json"
-  tar -C "$2/image" -cf "$2/image.tar" blobs index.json oci-layout
+  name_image "$2"
   cp -r charts/oncegate "$2/charts/"
-  rm -r "$2/root" "$2/image"
+  rm -r "$2/root"
 )
 
 # Prints a folder of the cache with the chart and the image of a commit. $2 is added to the tag.
@@ -64,13 +69,27 @@ built() {
 }
 shopt -s inherit_errexit
 
+flags=(-app "$work/app.tar")
 if [ -n "${PODS_REVISION:-}" ]; then
   current=$(built "$PODS_REVISION" "")
 else
+  PLATFORMS=linux/$(go env GOARCH)
+  export PLATFORMS
+  ../snapshot.sh "$work/clone"
+  "$work/clone/packaging/release.sh"
   current=$work/current
-  build "$root" "$current" "$(git rev-parse HEAD)" ""
+  mkdir -p "$current"/{charts,image}
+  tar -C "$current/charts" -xzf "$work"/clone/dist/oncegate-*.tgz
+  tar -C "$current/image" -xf "$work"/clone/dist/oncegate_*_oci.tar
+  name_image "$current"
+  if [ -z "${PODS_KUBECONFIG:-}" ]; then
+    # The tests of the manual run `make publish` in the node's network, which has no way out.
+    ../install.sh docker-registry=docker-registry
+    go build -C "$work/clone/packaging/tools" -o /dev/null ./publish
+    flags+=(-clone "$work/clone")
+  fi
 fi
-flags=(-current "$current" -app "$work/app.tar")
+flags+=(-current "$current")
 if [[ " $* " != *" -test.short "* ]]; then
   release=$(built $earlier -earlier)
   flags+=(-earlier "$release")

@@ -41,37 +41,6 @@ app.kubernetes.io/component: {{ .component }}
 {{- merge (dict) (.values.podLabels | default dict) (include "oncegate.labels" . | fromYaml) | toYaml }}
 {{- end }}
 
-{{- /*
-No image is published, so there is no default. Earlier charts had one, which `helm upgrade
---reuse-values` brings back. Anyone could register that name, so it is never pulled by a tag.
-*/ -}}
-{{- define "oncegate.image" -}}
-{{- with .Values.image -}}
-{{- if kindIs "float64" .tag }}
-{{- fail "image.tag is a number, of which YAML may have changed digits: put it in quotes, or use --set-string" }}
-{{- end }}
-{{- if contains "://" (toString .repository) }}
-{{- fail "image.repository is a URL: write it without https:// or another prefix" }}
-{{- end }}
-{{- if regexMatch (ternary `:[^/]*$` `@` (empty .digest)) (toString .repository) }}
-{{- fail "image.repository names more than a repository: put the tag into image.tag, or the digest into image.digest" }}
-{{- end }}
-{{- $tag := .tag | default $.Chart.AppVersion | toString | replace "+" "_" }}
-{{- $problem := ternary "" "is required, since no image of Oncegate is published" (not (empty .repository)) }}
-{{- if and (regexMatch `^((index\.|registry-1\.)?docker\.io/)?oncegate/oncegate$` (toString .repository)) (not .digest) (ne .pullPolicy "Never") }}
-{{- $problem = printf "is %s, a name at Docker Hub that does not belong to this project" .repository }}
-{{- end }}
-{{- if $problem }}
-{{- fail (printf `image.repository %s. Push the image to a registry of yours, from a clone:
-  docker build --build-arg VERSION=%[2]s -t registry.example.com/oncegate:%[2]s . && docker push registry.example.com/oncegate:%[2]s
-or from the files of make release:
-  skopeo copy --all oci-archive:oncegate_%[3]s_oci.tar docker://registry.example.com/oncegate:%[2]s
-Then add --set image.repository=registry.example.com/oncegate` $problem $tag $.Chart.AppVersion) }}
-{{- end }}
-{{- if .digest }}{{ .repository }}@{{ .digest }}{{ else }}{{ .repository }}:{{ $tag }}{{ end }}
-{{- end }}
-{{- end }}
-
 {{- /* Not empty on OpenShift, which gives each namespace its own range of user ids. */ -}}
 {{- define "oncegate.openShift" -}}
 {{- if kindIs "bool" .Values.openShift }}

@@ -1,3 +1,3 @@
-# says: docker push registry.example.com/oncegate:
+# says: make publish REGISTRY=
 image:
   repository: ""

@@ -1,0 +1,177 @@
+package packaging_test
+
+import (
+	"debug/buildinfo"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/registry"
+	"github.com/oncegate/oncegate/test/kit/tier"
+)
+
+// What can be known before the build fails before it.
+func TestPublishFailsEarly(t *testing.T) {
+	t.Parallel()
+	p := newPublisher(t)
+	publish := "make publish REGISTRY=" + p.host + "/team"
+	nobody := fmt.Sprintf("127.0.0.1:%d", kafka.Ports(t, 1))
+	for _, c := range [][2]string{
+		{"make publish", "REGISTRY is missing"},
+		{"make publish REGISTRY=" + p.host + "/team:1.2.3", "has a tag"},
+		{"make publish REGISTRY=" + nobody, "no registry answers at " + nobody},
+		{"SSL_CERT_DIR= " + publish, "certificate signed by unknown authority"},
+		{"DOCKER_CONFIG=" + registry.Login(t, p.host, "") + " " + publish, "docker login " + p.host},
+		{"DOCKER_CONFIG=" + registry.Login(t, p.host, "wrong") + " " + publish, "refuses your login"},
+		{publish + " PLATFORMS=darwin/arm64", "the image is for Linux"},
+		{"trap 'rm stray' EXIT; touch stray; " + publish, "not committed:\n?? stray"},
+		{"trap 'git tag -d v99.0' EXIT; git tag v99.0; " + publish, "the tag v99.0 is no version"},
+		{"trap 'git tag -d v99.0.0' EXIT; git tag v99.0.0; " + publish, `no section "## 99.0.0"`},
+	} {
+		p.expectEarlyFailure(t, c[0], c[1])
+	}
+	for _, repository := range []string{"oncegate", "oncegate-image"} {
+		p.refused.Store("POST /v2/team/" + repository + "/")
+		p.expectEarlyFailure(t, publish, "you can't push to "+p.host+"/team/"+repository+": ")
+	}
+	if n := p.written.Load(); n > 0 {
+		t.Errorf("%d manifests were written", n)
+	}
+}
+
+// The steps of `make publish` after the compiler. A line of text takes the place of each binary.
+func TestPublishAndInstall(t *testing.T) {
+	t.Parallel()
+	p := newPublisher(t)
+	work := t.TempDir()
+	p.must(t, "go build -C packaging/tools -o "+work+"/ ./image ./publish")
+	push := func(address, version, binary string) string {
+		return fmt.Sprintf(`export VERSION=%s SOURCE_DATE_EPOCH=$(git log -1 --format=%%ct)
+			release="-version $VERSION -commit $(git rev-parse HEAD) -time $SOURCE_DATE_EPOCH"
+			packaging/chart.sh >%[2]s/chart.tgz
+			cd %[2]s; rm -rf layout; mkdir -p root/licenses; echo %s >root/oncegate
+			./image $release -o layout amd64=root arm64=root
+			./publish $release -registry %s push layout chart.tgz`, version, work, binary, address)
+	}
+	team := p.host + "/team"
+	first := push("OCI://"+p.host+"/Team/", p.version, "first")
+	publish := "make publish REGISTRY=" + team
+
+	p.refused.Store("PUT /v2/team/oncegate/manifests/")
+	p.expectFailure(t, first, "can't push "+team+"/oncegate:"+p.version)
+	image := p.published(t, p.version)
+	p.refused.Store("^$")
+	printed := printedInstall(t, p.must(t, first))
+	p.expectImage(t, printed, image)
+
+	// The README's command has no --version.
+	install := "helm install oncegate oci://" + team + "/oncegate --set 'upstream.brokers={kafka:9092}'"
+	p.expectImage(t, install, image)
+	p.expectFailure(t, "export DOCKER_CONFIG="+registry.Login(t, p.host, "")+"; "+p.render(t, install), "credential")
+
+	t.Run("the user's own values", func(t *testing.T) {
+		digest := "sha256:" + strings.Repeat("1", 64)
+		for values, want := range map[string]string{
+			"image.repository=registry.example.com/mirror":                        "registry.example.com/mirror:" + p.version,
+			"image.repository=registry.example.com/mirror,image.tag=own":          "registry.example.com/mirror:own",
+			"image.repository=registry.example.com/mirror,image.digest=" + digest: "registry.example.com/mirror@" + digest,
+			"image.repository=" + team + "/oncegate,image.tag=0.9.0":              team + "/oncegate:0.9.0",
+			"image.tag=own":          team + "/oncegate-image:own",
+			"image.digest=" + digest: team + "/oncegate-image@" + digest,
+		} {
+			p.expectImage(t, install+" --set "+values, want)
+		}
+		p.expectFailure(t, p.render(t, install+" --set image.repository="+team+"/oncegate"), "is this chart, and no image")
+	})
+
+	t.Run("nothing is replaced", func(t *testing.T) {
+		before := p.written.Load()
+		p.must(t, first)
+		p.must(t, fmt.Sprintf("%s/publish -version %s -commit $(git rev-parse HEAD) -registry %s check linux/amd64 linux/arm64", work, p.version, team))
+		p.expectFailure(t, push(team, p.version, "other"), "oncegate-image:"+p.version+" exists with other content: its digest")
+		p.expectFailure(t, "trap 'git -C "+p.clone+" checkout charts' EXIT; echo >>charts/oncegate/values.yaml; "+first, "oncegate:"+p.version+" exists with other content: its digest")
+		p.expectEarlyFailure(t, publish+" PLATFORMS=linux/amd64", "it was built with PLATFORMS=linux/amd64,linux/arm64")
+		p.must(t, `GIT_COMMITTER_DATE="@$(($(git log -1 --format=%ct) + 1)) +0000" git -c commit.gpgSign=false commit -q --allow-empty -m Later`)
+		p.expectEarlyFailure(t, publish, "exists with other content: it is from the commit")
+		if n := p.written.Load() - before; n > 0 {
+			t.Errorf("%d manifests were written", n)
+		}
+
+		// A chart without its image, which Helm has pushed.
+		p.must(t, p.helm+" push "+work+"/chart.tgz oci://"+p.host+"/other")
+		p.expectEarlyFailure(t, "make publish REGISTRY="+p.host+"/other", "other/oncegate:"+p.version+" exists with other content")
+	})
+
+	t.Run("Helm takes the newest release, or else the newest commit", func(t *testing.T) {
+		p.must(t, push(team, "1.2.3-rc.1+b7", "candidate"))
+		p.expectImage(t, install, p.published(t, "1.2.3-rc.1_b7"))
+		p.must(t, push(team, "0.1.0", "release"))
+		p.expectImage(t, install, p.published(t, "0.1.0"))
+		p.expectImage(t, printed, image)
+	})
+
+	t.Run("without TLS", func(t *testing.T) {
+		login := "export DOCKER_CONFIG=" + registry.Login(t, p.plainHost, registry.Password) + "; "
+		printed := printedInstall(t, p.must(t, login+push(p.plainHost+"/plain", p.version, "first")))
+		p.must(t, login+p.render(t, printed))
+	})
+}
+
+// The whole of `make publish`, twice. Each platform's image has its binary, and Helm finds the chart.
+func TestPublish_Long(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	p := newPublisher(t)
+	publish := "make publish REGISTRY=https://" + p.host + "/team/"
+	text := p.must(t, publish)
+	t.Log(text)
+	image := p.published(t, p.version)
+	p.expectImage(t, printedInstall(t, text), image)
+	p.expectImage(t, "helm install oncegate oci://"+p.host+"/team/oncegate --set 'upstream.brokers={kafka:9092}'", image)
+
+	type descriptor struct {
+		Digest   string
+		Platform struct{ Architecture string }
+	}
+	manifest := func(name string) (m struct{ Manifests, Layers []descriptor }) {
+		body, _ := p.get(t, "team/oncegate-image/manifests/"+name)
+		if err := json.Unmarshal(body, &m); err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	var architectures []string
+	for _, entry := range manifest(p.version).Manifests {
+		architecture, root := entry.Platform.Architecture, t.TempDir()
+		architectures = append(architectures, architecture)
+		layer, _ := p.get(t, "team/oncegate-image/blobs/"+manifest(entry.Digest).Layers[0].Digest)
+		if err := os.WriteFile(filepath.Join(root, "layer"), layer, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		output(t, "tar", "-C", root, "-xzf", filepath.Join(root, "layer"))
+		binary := filepath.Join(root, "oncegate")
+		if info, err := buildinfo.ReadFile(binary); err != nil || !strings.Contains(info.String(), "GOARCH="+architecture) {
+			t.Errorf("the image for %s has another binary: %v", architecture, err)
+		}
+		if architecture == runtime.GOARCH {
+			want := p.version + " (" + p.must(t, "git rev-parse HEAD")[:12]
+			if got := output(t, binary, "version"); !strings.Contains(got, want) {
+				t.Errorf("the binary is %s, and not %s", got, want)
+			}
+		}
+	}
+	if !slices.Equal(architectures, []string{"amd64", "arm64"}) {
+		t.Errorf("the image is for %q", architectures)
+	}
+
+	before := p.written.Load()
+	p.must(t, publish)
+	if n := p.written.Load() - before; n > 0 {
+		t.Errorf("the second run has written %d manifests", n)
+	}
+}
