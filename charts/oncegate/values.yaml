@@ -10,9 +10,11 @@ openShift: auto
 
 # the image of sidecars, injector and gateway
 image:
-  # the image's repository; if empty, the one that make publish has pushed to. Required for the chart in a clone
+  # the image's repository; if empty, the one that make publish has pushed to. Required for the
+  # chart in a clone
   repository: ""
-  # the image's tag; if empty, the chart's appVersion, or the published digest if repository is empty too
+  # the image's tag; if empty, the chart's appVersion, or the published digest if repository is
+  # empty too
   tag: ""
   # a digest to use instead of the tag
   digest: ""
