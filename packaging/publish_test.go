@@ -31,7 +31,7 @@ func TestPublishFailsEarly(t *testing.T) {
 		{"DOCKER_CONFIG=" + registry.Login(t, p.host, "wrong") + " " + publish, "refuses your login"},
 		{publish + " PLATFORMS=darwin/arm64", "the image is for Linux"},
 		{"trap 'rm stray' EXIT; touch stray; " + publish, "not committed:\n?? stray"},
-		{"trap 'git tag -d v99.0' EXIT; git tag v99.0; " + publish, "the tag v99.0 is no version"},
+		{"trap 'git tag -d v99.0-rc' EXIT; git tag v99.0-rc; " + publish, "the tag v99.0-rc is no version"},
 		{"trap 'git tag -d v99.0.0' EXIT; git tag v99.0.0; " + publish, `no section "## 99.0.0"`},
 	} {
 		p.expectEarlyFailure(t, c[0], c[1])

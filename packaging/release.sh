@@ -25,9 +25,6 @@ changes=$(git status --porcelain) || fail "a release needs a clone, since it nam
 [ -z "$changes" ] || fail "some changes are not committed:"$'\n'"$changes"
 if tag=$(git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null); then
   VERSION=${tag#v}
-  # Helm takes no other versions.
-  number='(0|[1-9][0-9]*)'
-  [[ $VERSION =~ ^$number\.$number\.$number(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?$ ]] || fail "the tag $tag is no version such as v1.2.3 or v1.2.3-rc.1"
 else
   VERSION=$(sed -n 's/^version: //p' charts/oncegate/Chart.yaml)
   [[ $VERSION = *-dev ]] || fail "this commit has no tag such as v1.2.3, and the chart's version $VERSION does not end with -dev"
@@ -47,6 +44,9 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 publish=("$work/tools/publish" -version "$VERSION" -commit "$commit" -time "$SOURCE_DATE_EPOCH")
 if [ "${1:-}" = publish ]; then
+  # In a registry, Helm finds no other versions.
+  number='(0|[1-9][0-9]*)'
+  [[ $VERSION =~ ^$number\.$number\.$number(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?$ ]] || fail "the tag v$VERSION is no version such as v1.2.3 or v1.2.3-rc.1"
   echo "== checking the registry; the first time, its client is compiled"
   go build -C packaging/tools -o "$work/tools/" ./publish
   "${publish[@]}" -registry "$REGISTRY" check "${linux[@]}"
