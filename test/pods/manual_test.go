@@ -58,7 +58,7 @@ func TestManual(t *testing.T) {
 	// The Job gets the rule of an application, whose topics have no conflicts.
 	manifest, run := toolsJob(t)
 	const inject = `oncegate.io/inject: "true"`
-	manifest = replace(t, manifest, inject, inject+"\n        oncegate.io/env.IDEMPOTENCY_KEYS: payments json:id enforce dead-letter=payments-skipped")
+	manifest = replace(t, manifest, inject, inject+"\n        oncegate.io/env.IDEMPOTENCY_KEYS: payments json:id enforce compare=json:amount dead-letter=payments-skipped")
 	s.kafka.CreateTopic(t, "payments", 1, nil)
 	s.kafka.CreateTopic(t, "payments-skipped", 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
 	borrow(t, "busybox:1.37", "sleep")
@@ -66,7 +66,9 @@ func TestManual(t *testing.T) {
 	until(t, "the Job runs", func() bool {
 		return s.get(t, "{.items[*].status.phase}", "pods", "--selector", "job-name=oncegate-tools") == "Running"
 	})
-	t.Log(shell(run + " 2>&1"))
+	if got := shell(run); !strings.Contains(got, "Nothing to put back: payments-skipped is empty") {
+		t.Errorf("%s prints %q", run, got)
+	}
 	if limit := s.get(t, "{.items[*].spec.initContainers[-1].resources.limits.memory}", "pods", "--selector", "job-name=oncegate-tools"); limit != "4Gi" {
 		t.Errorf("the Job's sidecar may use %s of memory", limit)
 	}
