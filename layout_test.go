@@ -96,7 +96,7 @@ var allowed = map[string]string{
 	"internal/store/journal":              "frame keys stamp",
 	"internal/store/keystore":             "certs filling flow keys refill replay sizing",
 	"internal/store/keystore/flow":        "",
-	"proxy":                               "budget clock cold counts credentials deadletter dedup endpoint journal keyed listen login match notices receipts peer produce relay retries roster sizing stats step upstream windows writers",
+	"proxy":                               "budget clock cold counts credentials deadletter dedup endpoint journal kafkalog keyed listen login match notices receipts peer produce relay retries roster sizing stats step upstream windows writers",
 	"proxy/budget":                        "budget",
 	"proxy/frame":                         "frame",
 	"proxy/internal/conn/budget":          "",

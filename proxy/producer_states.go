@@ -109,6 +109,9 @@ func (p *Proxy) withFailing(all []ProducerState, seen *roster.View) []ProducerSt
 		delete(unlisted, counts.Target{Client: s.ClientID, Host: s.Host, Topic: s.Topic, Partition: s.Partition})
 	}
 	for to, failure := range unlisted {
+		if failure.Barred { // it has no partition, and the notice names the client
+			continue
+		}
 		how := promises[p.howWritten(to.Topic, failure.Idempotent)]
 		all = append(all, ProducerState{
 			ClientID:  to.Client,

@@ -211,6 +211,7 @@ func Start(cfg Config) (*Proxy, error) {
 	})
 	cfg.Dialer.Avoid(p.listeners.Own)
 	p.background.Go(p.tick)
+	p.background.Go(p.watchRareWriters)
 	p.background.Go(func() { p.keys.Fill(p.ctx, cfg.Cluster, &p.common.Leaders, p.log) })
 	p.background.Go(func() { p.relay.Produce.Recover(p.ctx, restored, recovered) })
 	p.noticeKernel(peer.Probe())

@@ -15,6 +15,8 @@ type Target struct {
 
 func (t Target) topicOnly() Target { return Target{t.Client, t.Host, t.Topic, -1} }
 
+func (t Target) clientOnly() Target { return Target{Client: t.Client, Host: t.Host} }
+
 // Failure describes the errors that a Target has got.
 type Failure struct {
 	Batches    uint64 // how many got an error
@@ -26,32 +28,69 @@ type Failure struct {
 	Since time.Time
 	// Attempt is how long a write takes to fail, if Oncegate has waited for Kafka in vain since then. Otherwise it is zero.
 	Attempt time.Duration
+	// Barred says that the error is from Metadata, and concerns the whole topic; see Bar.
+	Barred bool
+
+	began     time.Time     // like Since, but a pause does not end it
+	pause     time.Duration // the longest between two errors since then
+	confirmed time.Time     // see Confirm
+}
+
+// goesOn reports whether an error that came now would continue these errors.
+func (f Failure) goesOn(now time.Time) bool { return !f.began.IsZero() && now.Sub(f.Last) <= maxPause }
+
+// nextAttempt returns how long after the last error the client should have tried again. That is known only after a while.
+func (f Failure) nextAttempt() time.Duration {
+	if f.began.IsZero() || f.Last.Sub(f.began) < failingFor {
+		return failingFor
+	}
+	return max(stoppedAfter, f.pause*3/2)
 }
 
 // lastsFor returns how long the target counts as failing if nothing more is heard. The next attempt must have time to fail.
-func (f *Failure) lastsFor(hasMovedOn bool) time.Duration {
-	if hasMovedOn && f.Attempt == 0 {
+func (f Failure) lastsFor(hasMovedOn bool) time.Duration {
+	if hasMovedOn && f.Attempt == 0 && !f.Barred {
 		return movedOnAfter
 	}
-	return max(failingFor, 2*f.Attempt)
+	unconfirmed := min(failingFor, f.nextAttempt())
+	if f.Attempt > 0 {
+		unconfirmed = max(failingFor, 2*f.Attempt)
+	}
+	if f.confirmed.IsZero() {
+		return unconfirmed
+	}
+	return max(unconfirmed, f.confirmed.Sub(f.Last)+stoppedAfter)
 }
 
 const (
 	maxFailures = 2048
 	// failingFor is how long a client counts as failing if it does not try again.
 	failingFor = time.Minute
+	// stoppedAfter takes its place if the client used to try more often. It is also how long a confirmation holds.
+	stoppedAfter = 25 * time.Second
 	// movedOnAfter takes its place if the client has since written to another partition of the topic.
 	movedOnAfter = 5 * time.Second
+	// maxPause is the longest time between two errors that belong together.
+	maxPause = 11 * time.Minute
 )
 
-// Failures records which writes fail. The zero value is ready for use.
+// Failures records which writes fail. A failure lasts until a write succeeds, or nothing shows its cause any more: no error,
+// no Metadata for the client (see Bar), and no Metadata for Oncegate (see Confirm). The zero value is ready for use.
 type Failures struct {
 	anyFailing atomic.Bool
 	answered   atomic.Bool
 
-	mu      sync.Mutex
-	known   map[Target]Failure
-	movedOn map[Target]bool // by topicOnly: a success has followed the last error
+	mu         sync.Mutex
+	known      map[Target]Failure
+	topics     map[Target]topicErrors // by topicOnly
+	asking     map[Target]asking      // by topicOnly
+	bystanders map[Target]bool        // by clientOnly
+}
+
+// topicErrors sums up the errors for a client's batches on all partitions of a topic.
+type topicErrors struct {
+	lastError  time.Time
+	hasMovedOn bool // a success has followed
 }
 
 // NoteAnswer records that a batch has got its result. It reports whether a success must be passed to Succeed.
@@ -70,16 +109,22 @@ func (all *Failures) TakeAnswered() bool { return all.answered.Swap(false) }
 func (all *Failures) Fail(to Target, f Failure) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
+	all.fail(to, f)
+	all.topics[to.topicOnly()] = topicErrors{lastError: f.Last}
+}
+
+// fail does the work that Fail and Bar share. The caller holds mu.
+func (all *Failures) fail(to Target, f Failure) {
 	before, known := all.known[to]
 	if !known && len(all.known) == maxFailures {
 		for other := range all.known { // any will do: those that go on failing come back
 			delete(all.known, other)
-			delete(all.movedOn, other.topicOnly())
+			delete(all.topics, other.topicOnly())
 			break
 		}
 	}
-	f.Batches, f.Since = before.Batches, before.Since
-	if f.Attempt == 0 {
+	f.Batches, f.Since, f.began = before.Batches, before.Since, f.Last
+	if f.Attempt == 0 && !f.Barred {
 		f.Batches++
 	}
 	if f.Since.IsZero() {
@@ -87,10 +132,13 @@ func (all *Failures) Fail(to Target, f Failure) {
 	} else {
 		f.Attempt = max(f.Attempt, before.Attempt)
 	}
-	if all.known == nil {
-		all.known, all.movedOn = make(map[Target]Failure), make(map[Target]bool)
+	if before.goesOn(f.Last) {
+		f.began, f.pause = before.began, max(before.pause, f.Last.Sub(before.Last))
 	}
-	all.known[to], all.movedOn[to.topicOnly()] = f, false
+	if all.known == nil {
+		all.known, all.topics = make(map[Target]Failure), make(map[Target]topicErrors)
+	}
+	all.known[to] = f
 	all.anyFailing.Store(true)
 }
 
@@ -98,14 +146,38 @@ func (all *Failures) Fail(to Target, f Failure) {
 func (all *Failures) Succeed(to Target) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if _, known := all.movedOn[to.topicOnly()]; known {
-		all.movedOn[to.topicOnly()] = true
+	if topic, known := all.topics[to.topicOnly()]; known {
+		topic.hasMovedOn = true
+		all.topics[to.topicOnly()] = topic
 	}
-	for _, to := range []Target{to, {Client: to.Client, Host: to.Host}} {
-		if f, known := all.known[to]; known {
-			f.Since = time.Time{}
-			all.known[to] = f
-		}
+	all.end(to)
+	all.end(to.clientOnly())
+}
+
+// end records that the cause of a failure is gone. The caller holds mu.
+func (all *Failures) end(to Target) {
+	if f, known := all.known[to]; known {
+		f.Since, f.began = time.Time{}, time.Time{}
+		all.known[to] = f
+	}
+}
+
+// AwaitingAttempt returns the failures of clients that try so seldom that only Confirm keeps them until the next attempt.
+func (all *Failures) AwaitingAttempt(now time.Time) map[Target]Failure {
+	awaited := all.All()
+	maps.DeleteFunc(awaited, func(_ Target, f Failure) bool {
+		return f.Since.IsZero() || f.nextAttempt() <= failingFor || now.Sub(f.Last) > f.nextAttempt()
+	})
+	return awaited
+}
+
+// Confirm records that the cause of a failure is still there.
+func (all *Failures) Confirm(to Target, now time.Time) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if f, known := all.known[to]; known {
+		f.confirmed = now
+		all.known[to] = f
 	}
 }
 
@@ -113,15 +185,17 @@ func (all *Failures) Succeed(to Target) {
 func (all *Failures) Sweep(now time.Time, keep time.Duration) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
+	all.sweepAsking(now)
 	anyFailing := false
 	for to, f := range all.known {
 		switch age := now.Sub(f.Last); {
 		case age > max(keep, f.lastsFor(false)):
 			delete(all.known, to)
-			delete(all.movedOn, to.topicOnly())
-		case age <= f.lastsFor(all.movedOn[to.topicOnly()]):
+			delete(all.topics, to.topicOnly())
+		case age <= f.lastsFor(all.topics[to.topicOnly()].hasMovedOn):
 			anyFailing = anyFailing || !f.Since.IsZero()
 		default:
+			// A later success may go unreported. Then two errors wrongly seem to belong together, but Confirm still needs a cause.
 			f.Since = time.Time{}
 			all.known[to] = f
 		}

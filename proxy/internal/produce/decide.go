@@ -50,6 +50,9 @@ func (s *Pipeline) Decide(p *step.Request) error {
 	}
 	s.client.Produced++
 	p.Number = s.client.Produced
+	if p.Number == 1 {
+		s.isProducer.Store(true)
+	}
 	s.ask.NextRequest()
 	p.AddBatches(&s.view)
 	if !s.writers.IsUsed() || s.hasOwnSequences() { // a writer needs no connection to the client's broker, which may be gone

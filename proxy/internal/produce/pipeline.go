@@ -106,6 +106,9 @@ type Pipeline struct {
 	written step.View
 
 	unprotected atomic.Uint32 // why the last request was forwarded without protection, as a roster.How; 0 if it was protected
+
+	// What the connection has been used for; see NoteRequest. A bystander reads or manages topics.
+	isProducer, isBystander atomic.Bool
 }
 
 // Rewriter replaces the brokers' addresses in a Produce response.

@@ -175,6 +175,7 @@ var errorRemedies = map[int16]string{
 	wire.TopicAuthorizationFailed:     "give the user that the brokers see WRITE on the topic",
 	wire.MessageTooLarge:              "send smaller messages and batches, or raise the topic's max.message.bytes",
 	wire.UnknownTopicOrPartition:      "create the topic, or correct its name in the producer",
+	wire.LeaderNotAvailable:           "a partition of the topic has no leader: start the brokers that have its replicas",
 	wire.NotLeaderOrFollower:          "this ends by itself when the producer has found the partition's new leader; if it lasts, check the brokers",
 }
 
@@ -186,7 +187,7 @@ func describeFailure(f counts.Failure) sign {
 		kind = notice.KafkaRefuses
 	case f.Code == wire.InvalidRecord:
 		remedy = "a rule with conflict=reject or missing=reject refuses such messages: correct the producer, or remove that option"
-	case f.Code == wire.NotEnoughReplicas: // Oncegate's usual retriable error
+	case f.Code == wire.NotEnoughReplicas, f.Code == wire.LeaderNotAvailable: // Oncegate's usual retriable errors
 		remedy = "Oncegate's log has the reason; 'oncegate check --strict' tries the brokers and the store"
 	}
 	one := newSign(kind, Subject{})

@@ -24,12 +24,12 @@ func (l *Listeners) Rewrite(key, version int16, body []byte, redirected bool) ([
 }
 
 // Observe learns the brokers from a response to a client. It also learns topic ids from Metadata v10
-// and later (KIP-516).
-func (l *Listeners) Observe(key, version int16, body []byte, client string, known *topics.Table) {
+// and later (KIP-516). It returns the response if that is Metadata. Its strings point into body.
+func (l *Listeners) Observe(key, version int16, body []byte, client string, known *topics.Table) (meta *kmsg.MetadataResponse) {
 	cluster := l.cfg.Kafka.Cluster
 	r, err := wire.DecodeResponse(key, version, body)
 	if err != nil {
-		return // rewriting the addresses will fail, too, and report it
+		return nil // rewriting the addresses will fail, too, and report it
 	}
 	var brokers []upstream.Broker
 	add := func(id int32, host string, port int32) {
@@ -37,6 +37,7 @@ func (l *Listeners) Observe(key, version int16, body []byte, client string, know
 	}
 	switch r := r.(type) {
 	case *kmsg.MetadataResponse:
+		meta = r
 		for _, b := range r.Brokers {
 			add(b.NodeID, b.Host, b.Port)
 		}
@@ -48,14 +49,14 @@ func (l *Listeners) Observe(key, version int16, body []byte, client string, know
 	case *kmsg.DescribeClusterResponse:
 		const endpointBrokers = 1 // the others are controllers
 		if !cluster.Guarded() || version >= 1 && r.EndpointType != endpointBrokers {
-			return
+			return nil
 		}
 		for _, b := range r.Brokers {
 			add(b.NodeID, b.Host, b.Port)
 		}
 	}
 	if len(brokers) == 0 {
-		return
+		return meta
 	}
 	cluster.Observe(brokers)
 	// All brokers get their ports before the first address is rewritten.
@@ -64,4 +65,5 @@ func (l *Listeners) Observe(key, version int16, body []byte, client string, know
 		cluster.Refresh()
 	}
 	l.stale.noteFetch(client, metadataFetch{at: l.cfg.Clock.Now(), newest: dedup.Link(l.links.Load())})
+	return meta
 }

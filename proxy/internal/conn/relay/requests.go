@@ -166,6 +166,9 @@ func (r *requestReader) route(request []byte, c *frame.Chunk, cost int64) error 
 	if h.Key == int16(kmsg.Produce) {
 		return r.routeProduce(&h, request, c, cost)
 	}
+	if h.Len >= 0 {
+		r.s.pipe.NoteRequest(h.Key, h.Version, request[frame.LengthPrefix+h.Len:])
+	}
 	if err := r.awaitTurn(h.Key); err != nil {
 		r.s.memory.Release(cost)
 		return err

@@ -18,7 +18,9 @@ func (s *Session) rewrite(key, version int16, response []byte) (_ []byte, err er
 		s.learnVersions(version, body)
 		body, err = s.cfg.Login.Offer(version, body)
 	case kmsg.Metadata, kmsg.DescribeCluster:
-		s.cfg.Listeners.Observe(key, version, body, s.client.Digest(), s.client.Topics)
+		if meta := s.cfg.Listeners.Observe(key, version, body, s.client.Digest(), s.client.Topics); meta != nil {
+			s.pipe.NoteMetadata(meta)
+		}
 		fallthrough
 	default:
 		body, err = s.cfg.Listeners.Rewrite(key, version, body, s.redirected)

@@ -1,0 +1,99 @@
+package produce
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/counts"
+)
+
+// This file tells the status page of the writes that a client does not even try, because of what Metadata has told it.
+
+// NoteRequest learns from a request other than Produce what kind of client this is. body follows the request's header.
+func (s *Pipeline) NoteRequest(key, version int16, body []byte) {
+	if s.isBystander.Load() {
+		return
+	}
+	switch kmsg.Key(key) {
+	case kmsg.InitProducerID:
+		s.isProducer.Store(true)
+		return
+	case kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry:
+		return
+	case kmsg.Metadata:
+		if !asksForAllTopics(version, body) {
+			return
+		}
+	}
+	s.isBystander.Store(true)
+	s.client.Counts().Failures.NoteBystander(counts.Target{Client: s.client.Name(), Host: s.client.Host})
+}
+
+// asksForAllTopics reports whether the topics of a Metadata request are null. In version 0, an empty array stands for that.
+func asksForAllTopics(version int16, body []byte) bool {
+	const firstFlexible = 9
+	null := "\xff\xff\xff\xff"
+	switch {
+	case version == 0:
+		null = "\x00\x00\x00\x00"
+	case version >= firstFlexible:
+		null = "\x00"
+	}
+	return len(body) >= len(null) && string(body[:len(null)]) == null
+}
+
+// NoteMetadata is called with each Metadata response that the client gets. Any goroutine may call it.
+func (s *Pipeline) NoteMetadata(r *kmsg.MetadataResponse) {
+	failures, now := &s.client.Counts().Failures, time.Now()
+	for i := range r.Topics {
+		t := &r.Topics[i]
+		to := counts.Target{Client: s.client.Name(), Host: s.client.Host}
+		if t.Topic != nil {
+			to.Topic = *t.Topic
+		} else {
+			to.Topic = s.client.Topics.Name(nil, t.TopicID)
+		}
+		code := t.ErrorCode
+		if code == wire.None && slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader < 0 }) {
+			code = wire.LeaderNotAvailable
+		}
+		switch {
+		case to.Topic == "" || len(to.Topic) > maxTopicName:
+		case code == wire.None:
+			failures.Admit(to)
+		default:
+			to.Topic = strings.Clone(to.Topic) // the name points into the frame's memory
+			failures.Bar(to, code, s.interestIn(to.Topic, code), now)
+		}
+	}
+}
+
+// interestIn guesses whether the client wants to write to a topic for which Metadata has this error.
+func (s *Pipeline) interestIn(topic string, code int16) counts.Interest {
+	interest := counts.Possible
+	switch {
+	case s.isBystander.Load():
+		return counts.Unlikely
+	case s.isProducer.Load():
+		interest = counts.Likely
+	}
+	if code == wire.TopicAuthorizationFailed || code == wire.LeaderNotAvailable {
+		return interest
+	}
+	// The topic is missing, which is often meant to be. Admin clients wait for topics, and a producer still asks for one that
+	// was deleted after its last write.
+	if s.cfg.Keys != nil {
+		if rule := s.cfg.Keys.Rules().Of(topic); rule != nil && rule.Enforced() {
+			return interest
+		}
+	}
+	hasExisted := s.client.Topics.Known([]byte(topic), [16]byte{}) != 0
+	if interest == counts.Likely && !hasExisted {
+		return interest
+	}
+	return counts.Unlikely
+}
