@@ -20,8 +20,8 @@ type deadLetterWatch struct {
 	kafka deadletter.Kafka
 	page  *telemetry.Warnings
 	log   *zap.Logger
-	next  chan []string // the topics of the newest rules
-	fatal sync.Map      // by topic: why no dead letter can be written there
+	next  chan config.KeyRules // the newest rules
+	fatal sync.Map             // by topic: why no dead letter can be written there
 }
 
 // recheckInterval is the time until a topic is checked again, if it has a problem or Kafka did not
@@ -30,7 +30,7 @@ const recheckInterval = 10 * time.Second
 
 // watchDeadLetters returns a watch that runs from when the cluster is ready until ctx ends.
 func watchDeadLetters(ctx context.Context, kafka deadletter.Kafka, ready <-chan struct{}, page *telemetry.Warnings, log *zap.Logger) *deadLetterWatch {
-	w := &deadLetterWatch{kafka: kafka, page: page, log: log, next: make(chan []string, 1)}
+	w := &deadLetterWatch{kafka: kafka, page: page, log: log, next: make(chan config.KeyRules, 1)}
 	go func() {
 		select {
 		case <-ready:
@@ -47,10 +47,11 @@ func (w *deadLetterWatch) follow(rules config.KeyRules) {
 	case <-w.next:
 	default:
 	}
-	w.next <- rules.DeadLetterTopics()
+	w.next <- rules
 }
 
 func (w *deadLetterWatch) run(ctx context.Context) {
+	var rules config.KeyRules
 	var pending []string // the topics that are not known to be usable
 	for {
 		var recheck <-chan time.Time
@@ -61,7 +62,8 @@ func (w *deadLetterWatch) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-recheck:
-		case topics := <-w.next:
+		case rules = <-w.next:
+			topics := rules.DeadLetterTopics()
 			for _, old := range pending {
 				if !slices.Contains(topics, old) {
 					w.page.End(causeOfDeadLetters(old))
@@ -70,7 +72,7 @@ func (w *deadLetterWatch) run(ctx context.Context) {
 			}
 			pending = topics
 		}
-		pending = slices.DeleteFunc(pending, func(topic string) bool { return w.isUsable(ctx, topic) })
+		pending = slices.DeleteFunc(pending, func(topic string) bool { return w.isUsable(ctx, topic, rules) })
 	}
 }
 
@@ -86,7 +88,7 @@ func (w *deadLetterWatch) problems() (all []string) {
 func causeOfDeadLetters(topic string) string { return "dead letters in " + topic }
 
 // isUsable checks a topic, and shows or removes its warning.
-func (w *deadLetterWatch) isUsable(ctx context.Context, topic string) bool {
+func (w *deadLetterWatch) isUsable(ctx context.Context, topic string, rules config.KeyRules) bool {
 	problems, err := w.kafka.Check(ctx, topic)
 	if err != nil { // other code reports that Kafka can't be reached
 		return false
@@ -104,6 +106,8 @@ func (w *deadLetterWatch) isUsable(ctx context.Context, topic string) bool {
 	shown := telemetry.Warning{Kind: notice.LetterTopicDoubtful, Remedy: p.Remedy, Detail: p.What}
 	if p.Fatal {
 		shown.Kind = notice.LetterTopicUnusable
+		// A rule that observes writes no letters.
+		shown.IsHarmless = !slices.ContainsFunc(rules, func(r config.KeyRule) bool { return r.DeadLetter == topic && r.Enforce })
 	}
 	warn(w.page, w.log, causeOfDeadLetters(topic), shown)
 	return false

@@ -24,7 +24,7 @@ func warnOfPod(page *telemetry.Warnings, log *zap.Logger) {
 		if line == "" || strings.Contains(line, inject.OwnIDs) || strings.Contains(line, inject.LowMemory) {
 			continue
 		}
-		warn(page, log, "pod: "+line, telemetry.Warning{Kind: notice.PodWarned, Detail: line})
+		warn(page, log, "pod: "+line, telemetry.Warning{Kind: notice.PodWarned, Detail: line, IsHarmless: !strings.Contains(line, inject.NoEffect)})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/inject"
+	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
 // A sidecar repeats the injector's warnings in its log and on its page.
@@ -14,6 +15,30 @@ func TestWarningsAboutThePod(t *testing.T) {
 	if !strings.Contains(page, "uses port 9191") || !strings.Contains(page, "QoS class") || w.logs.FilterMessageSnippet("the injector has warned").Len() != 2 {
 		t.Errorf("the page has %s, the log %v", page, w.logs.All())
 	}
+}
+
+func TestOnlyAnIgnoredAnnotationLeavesAPodUnprotected(t *testing.T) {
+	for warning, want := range map[string]notice.Level{
+		"so that the pod keeps its QoS class Guaranteed, the sidecar gets 250m of cpu":       notice.Info,
+		"istio-proxy is not a native sidecar":                                                notice.Info,
+		"annotation Oncegate.io/env.IDEMPOTENCY_KEYS has no effect: write oncegate.io/ in …": notice.NotProtected,
+	} {
+		t.Run(warning, func(t *testing.T) {
+			if got := startWatched(t, "POD_WARNINGS="+warning).levelOf(notice.PodWarned); got != want {
+				t.Errorf("its level is %q", got)
+			}
+		})
+	}
+}
+
+// levelOf returns the level of a notice on the page, or "".
+func (w *watched) levelOf(kind *notice.Kind) notice.Level {
+	for _, n := range w.state().Notices {
+		if n.What == kind.Text {
+			return n.Level
+		}
+	}
+	return ""
 }
 
 // The sidecar knows its rules and its store, also where the injector could only guess.

@@ -129,6 +129,8 @@ var (
 		Level:  MayBeLost,
 		Ends:   Restart,
 		Help:   "Kafka or a rule has refused these messages, or Kafka was away for five minutes. `oncegate_errors_total` has the error codes. Set `acks=all` in the client, so that it learns of them",
+
+		IsAftermath: true,
 	})
 	Acks0Unprotected = aboutClients.declare(Kind{
 		Text:   "a client is not protected: it wants no answer (acks=0), so its messages can be lost or stored twice",

@@ -10,6 +10,8 @@ var (
 		Ends:   RuleIsGone | WindowIsWhole,
 		Cause:  OfLostState,
 		Help:   "The ids were only in memory. With `STATE_DIR` or a shared store, they outlive a restart. `IDEMPOTENCY_REBUILD=on` reads them from the topic at each start",
+
+		IsAftermath: true,
 	})
 	ProducerNeedsRule = aboutIDs.declare(Kind{
 		Text:   "a repeat of an idempotent producer was skipped; if Oncegate is restarted without enforce, Kafka refuses its batches until the producer is restarted",
@@ -18,6 +20,8 @@ var (
 		Ends:   Restart,
 		Cause:  OfLostState,
 		Help:   "These warnings come if you have neither `STATE_DIR` nor `IDEMPOTENCY_STORE`. Set one of them, or a kill of Oncegate [can cause duplicates](limits.md#with-ids). If you ever remove the rule, first read [how to switch it off](../operating.md#switch-a-rule-off)",
+
+		IsAftermath: true,
 	})
 	SequencesLag = aboutIDs.declare(Kind{
 		Text:   "a repeat of an idempotent producer was skipped, so this producer now depends on Oncegate; if Oncegate is killed, a retry of its messages without an id can be stored twice",
@@ -26,6 +30,8 @@ var (
 		Ends:   Restart,
 		Cause:  OfLostState,
 		Help:   ProducerNeedsRule.Help,
+
+		IsAftermath: true,
 	})
 	TimestampsTooOld = aboutIDs.declare(Kind{
 		Text:   "a repeat of an idempotent producer was skipped; its timestamps lie before the rule's window, so if Oncegate is killed, a retry can be stored twice",
@@ -34,6 +40,8 @@ var (
 		Ends:   Restart,
 		Cause:  OfLostState,
 		Help:   ProducerNeedsRule.Help,
+
+		IsAftermath: true,
 	})
 	ProducerStateUnreadable = aboutIDs.declare(Kind{
 		Text:   "can't read what an idempotent producer has stored before Oncegate started; a retry can be stored twice if one of its messages was ever skipped",
@@ -66,12 +74,16 @@ var (
 		Level: NotProtected,
 		Ends:  RuleIsGone | WindowIsWhole,
 		Help:  "They were written before the rule was enforced, or past Oncegate, or the store has lost their ids. Set [`IDEMPOTENCY_REBUILD=on`](../operating.md#ids-from-the-topic)",
+
+		IsAftermath: true,
 	})
 	IDsSinceReading = aboutIDs.declare(Kind{
 		Text:   "a topic has got messages since it was read whose ids its rule does not know, so repeats of them are stored again",
 		Remedy: "let all producers write through this Oncegate and wait for one window, or use a shared store, which follows the topic",
 		Level:  NotProtected,
 		Ends:   RuleIsGone | WindowIsWhole,
+
+		IsAftermath: true,
 	})
 	IDsFromBeforeNotRead = aboutIDs.declare(Kind{
 		Text:   "a topic on which last values count has earlier messages whose ids its rule does not know, so repeats of them are stored again",
@@ -79,6 +91,8 @@ var (
 		Level:  NotProtected,
 		Ends:   RuleIsGone | WindowIsWhole,
 		Help:   "Wait for one window. `IDEMPOTENCY_REBUILD` does not fill a shared store from a compacted topic, or under `precaution=on`",
+
+		IsAftermath: true,
 	})
 	IDsNotReadBack = aboutIDs.declare(Kind{
 		Text:   "some ids of a topic's window can't be read, since their messages are deleted or have timestamps outside the window, so repeats of them may be stored again",
@@ -86,6 +100,8 @@ var (
 		Level:  NotProtected,
 		Ends:   RuleIsGone | WindowIsWhole,
 		Help:   "Wait for one window before you run old jobs again. Keep messages for as long as the window, give them current timestamps, and give the store a replica",
+
+		IsAftermath: true,
 	})
 	ReadingIDs = aboutIDs.declare(Kind{
 		Text:         "a rule's earlier ids are still being read from its topics",

@@ -51,5 +51,7 @@ var (
 		Cause:        OfLostRecords,
 		NeedsEnforce: true,
 		Help:         LogWentBack.Help,
+
+		IsAftermath: true,
 	})
 )

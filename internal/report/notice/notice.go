@@ -29,6 +29,8 @@ type Kind struct {
 	NeedsClientID bool
 	// NeedsEnforce makes it mere information while its topic's rule only observes.
 	NeedsEnforce bool
+	// IsAftermath says that the notice shows what an event has left behind, although its end does not wait for quiet.
+	IsAftermath bool
 
 	section Section
 	index   int

@@ -88,7 +88,7 @@ var (
 		Level: WritesFail,
 		Ends:  CauseIsGone,
 		Cause: OfDeadLetters,
-		Help:  "The field `error` or `detail` says why. [Prepare the topic](rules.md#dead-letters). Producers then go on by themselves",
+		Help:  "The field `error` or `detail` says why. [Prepare the topic](rules.md#dead-letters). Producers then go on by themselves. Under `observe`, it does not change the verdict",
 	})
 	LettersNotWritten = aboutRepeats.declare(Kind{
 		Text:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",

@@ -59,7 +59,7 @@ var (
 		Remedy: "change the pod's template or the chart's values as the warning says, and replace the pod",
 		Level:  NotProtected,
 		Ends:   Restart,
-		Help:   "The field `detail` or `warnings` says what to change. See [warnings](../../charts/oncegate/README.md#warnings)",
+		Help:   "The field `detail` or `warnings` says what to change. Only an annotation without effect changes the verdict. See [warnings](../../charts/oncegate/README.md#warnings)",
 	})
 	PodAdmitted = aboutSettings.declare(Kind{
 		Text:  "a pod is admitted with warnings",

@@ -72,6 +72,8 @@ var (
 		Level:  NotProtected,
 		Ends:   WindowIsWhole,
 		Help:   "See [the alert](../runbook.md#oncegatekeystorelostkeys)",
+
+		IsAftermath: true,
 	})
 	StoreLostData = aboutStore.declare(Kind{
 		Text:  "the shared store has lost its newest data; messages whose ids no running Oncegate remembers may be stored twice",

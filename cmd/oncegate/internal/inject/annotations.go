@@ -80,7 +80,7 @@ func readPodOptions(annotations map[string]string) (*podOptions, error) {
 		}
 		value := annotations[name]
 		if err := w.read(name, value); err != nil && !strings.HasPrefix(name, prefix) {
-			w.ignored = append(w.ignored, fmt.Sprintf("annotation %s has no effect: write %s in lower case", name, prefix))
+			w.ignored = append(w.ignored, fmt.Sprintf("annotation %s %s %s in lower case", name, NoEffect, prefix))
 		} else if err != nil {
 			return nil, fmt.Errorf("annotation %s: %s %w", name, quoted(name, value), err)
 		}

@@ -50,6 +50,10 @@ var (
 	secretInside = regexp.MustCompile(`(?i)://[^\s/]*@|://[^\s/:]*:[0-9]*[^0-9/\s]\S*@|^[^\s/@]*:[^\s/@]*@|(^|[?&;,.\s])((sentinel[_-]?)?pass(word|wd|phrase)?|pwd|auth|(\w+_)?(secret|token))\s*=`)
 )
 
+// NoEffect is part of the warning about an annotation that is ignored, and may hold a rule. It is the only warning that can mean
+// less protection, and that the sidecar can't find out by itself. Sidecars look for this text, so it must not change.
+const NoEffect = "has no effect: write"
+
 // annotationWarnings returns warnings about annotations that can work, but are probably mistakes.
 func annotationWarnings(w *podOptions) (all []string) {
 	var environ []string

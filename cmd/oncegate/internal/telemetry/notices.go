@@ -49,6 +49,8 @@ type sign struct {
 	level  notice.Level // the kind's, unless the page knows better
 	cause  notice.Cause // likewise
 	isPast bool
+
+	isOfTrial bool // it has no topic, but is known to concern only a rule under observe
 }
 
 func newSign(k *notice.Kind, about Subject) sign {

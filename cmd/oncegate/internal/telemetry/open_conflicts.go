@@ -96,7 +96,10 @@ func failureToCount(status *inbox.Status) *notice.Kind {
 func (s *status) countedConflicts(v *scene) (all []sign) {
 	for _, rule := range v.rules {
 		if w := s.watchOf(rule.Name); w != nil {
-			all = append(all, w.signs(v.now)...)
+			for _, one := range w.signs(v.now) {
+				one.isOfTrial = rule.Rule.Observe && one.Topic == ""
+				all = append(all, one)
+			}
 		}
 	}
 	return all

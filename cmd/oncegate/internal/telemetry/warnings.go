@@ -27,6 +27,8 @@ type Warning struct {
 	Remedy string // replaces the kind's; may be empty
 	Detail string // such as an error; may be empty
 	Topic  string // that it concerns; may be empty
+	// IsHarmless makes it mere information, since this case does not have the consequence that its kind can have.
+	IsHarmless bool
 }
 
 // Advice returns what the user should do.
@@ -50,11 +52,14 @@ func (w *Warnings) Show(cause string, all ...Warning) (changed bool) {
 	for _, one := range all {
 		s := newSign(one.Kind, Subject{Topic: one.Topic, Detail: shortened(one.Detail)})
 		s.what, s.remedy, s.since = one.Kind.With(one.Value), one.Advice(), time.Now()
+		if one.IsHarmless {
+			s.level = notice.Info
+		}
 		signs = append(signs, s)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if slices.EqualFunc(w.byCause[cause], signs, func(a, b sign) bool { return a.what == b.what && a.Subject == b.Subject }) {
+	if slices.EqualFunc(w.byCause[cause], signs, func(a, b sign) bool { return a.what == b.what && a.level == b.level && a.Subject == b.Subject }) {
 		return false
 	}
 	if w.byCause == nil {
