@@ -43,6 +43,7 @@ type app struct {
 	upstream  []string
 	storeAddr string
 	mode      string
+	letters   string // the dead-letter topic
 
 	pods       []*pod
 	podsSoFar  int
@@ -61,12 +62,12 @@ func newApp(t *testing.T, p *prometheus, cluster *kafka.Cluster, name string) *a
 	store := redis.Start(t, "--appendonly", "yes", "--maxmemory", "200mb")
 	cluster.CreateTopic(t, name, 3, nil)
 	cluster.CreateTopic(t, name+"-skipped", 1, map[string]string{"message.timestamp.type": "LogAppendTime", "max.message.bytes": "1050000"})
-	return &app{T: t, prometheus: p, name: name, cluster: cluster, store: store, upstream: cluster.Bootstrap(), storeAddr: store.Addr, mode: "enforce", expected: pages{}}
+	return &app{T: t, prometheus: p, name: name, cluster: cluster, store: store, upstream: cluster.Bootstrap(), storeAddr: store.Addr, mode: "enforce", letters: name + "-skipped", expected: pages{}}
 }
 
 func (a *app) settings() []string {
 	return []string{
-		fmt.Sprintf("IDEMPOTENCY_KEYS=%s json:payment_id %s compare=json:amount+json:account dead-letter=%[1]s-skipped", a.name, a.mode),
+		fmt.Sprintf("IDEMPOTENCY_KEYS=%s json:payment_id %s compare=json:amount+json:account dead-letter=%s", a.name, a.mode, a.letters),
 		"IDEMPOTENCY_STORE=redis://" + a.storeAddr, "IDEMPOTENCY_REBUILD=on", "LOG_LEVEL=info",
 	}
 }

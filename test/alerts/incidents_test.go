@@ -32,6 +32,8 @@ var incidents = map[string]func(*app){
 	"rollout":     rollout,
 	"observe":     ruleObserves,
 	"backlog":     backlogMoves,
+	"deleted":     topicIsDeleted,
+	"no-letters":  trialLacksDeadLetters,
 }
 
 func TestIncidents(t *testing.T) {
@@ -92,6 +94,8 @@ func deadSidecar(a *app) {
 	a.pods[0].Kill()
 	a.expect(pages{"OncegateDown": 1})
 	a.expectPanel("Oncegates down", "1")
+	a.expectPanel("Is it protected?", "1")
+	a.expectPanel("Do writes succeed?", "1")
 	a.pods[0].Restart(a.T)
 	a.expectEnd()
 }
@@ -258,6 +262,35 @@ func ruleObserves(a *app) {
 	if !a.hasSeen("ALERTS", `alertname="OncegateNotProtected", alertstate="firing"`) {
 		a.Error("the verdict has not changed")
 	}
+}
+
+// Nobody has created the dead-letter topic yet.
+func trialLacksDeadLetters(a *app) {
+	a.mode, a.letters = "observe", a.name+"-missing"
+	a.start()
+	time.Sleep(firesWithin)
+	if state := a.pods[0].Page(a.T, "/api/state"); !strings.Contains(state, "dead letters can't be written") {
+		a.Errorf("the page does not name the topic: %s", state)
+	}
+	a.expectPanel("Do writes succeed?", "0")
+}
+
+// The client learns from Metadata that its topic is gone. The topic has no rule, or its messages would count as lost.
+func topicIsDeleted(a *app) {
+	a.start()
+	topic := a.name + "-mails"
+	a.cluster.CreateTopic(a.T, topic, 1, nil)
+	c, err := kgo.NewClient(kgo.SeedBrokers(a.pods[0].Bootstrap()), kgo.DefaultProduceTopic(topic), kgo.ClientID("mail"))
+	must(a, err)
+	a.Cleanup(c.Close)
+	must(a, c.ProduceSync(a.Context(), payment(0, 1250)).FirstErr())
+	a.keepPaying(c, 500*time.Millisecond)
+	a.cluster.DeleteTopic(a.T, topic)
+	a.expect(pages{"OncegateWritesFail": 1})
+	a.expectPanel("Do writes succeed?", "1")
+	a.cluster.CreateTopic(a.T, topic, 1, nil)
+	c.PurgeTopicsFromClient(topic) // franz-go keeps the old topic's id
+	a.expectEnd()
 }
 
 // The store answers slowly, and no client times out. The test asks for the verdict more often than Prometheus.

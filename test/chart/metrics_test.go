@@ -24,7 +24,7 @@ var (
 )
 
 // added are labels that Prometheus adds, by the PodMonitors of the chart.
-var added = []string{"namespace", "pod"}
+var added = []string{"namespace", "pod", "container"}
 
 func documented(t *testing.T) map[string]metric {
 	t.Helper()

@@ -207,33 +207,64 @@ groups:
           summary: "The certificate of {{ $labels.namespace }}/{{ $labels.pod }} expires in {{ $value | humanizeDuration }}"
           description: It should have been replaced long ago. Once it has expired, pods that ask for a sidecar are refused. The injector's log says why.
 
-  # Each page fires once for a namespace, and its value is the number of pods.
+  # Each page fires once for a namespace, and its value is the number of pods. Two jobs may scrape
+  # one pod, so its series are joined before they are counted.
   #
-  # The first three count a pod that is in trouble now, was so for most of three minutes, and is at
-  # least two minutes old. With `for`, the short troubles of many pods in a rollout would add up.
-  #
-  # Sidecars of older releases lack oncegate_needs_attention. Their verdict stands in for it.
+  # The first three begin with a pod that is in trouble now, was so for most of three minutes, and
+  # is at least two minutes old. With `for`, the short troubles of many pods in a rollout would add
+  # up. Once a page fires, any pod in trouble keeps it up, also a new one, and a short gap does not
+  # end it. The rules ask ALERTS for that, since an older Prometheus refuses keep_firing_for.
   - name: oncegate-pages
     rules:
+      # No pod with a sidecar can be created while no replica of the injector answers. Other
+      # products have containers of that name, too.
       - alert: OncegateDown
         expr: |
-          count by (namespace) (
-            up{container="oncegate"} == 0
-              and avg_over_time(up{container="oncegate"}[3m]) < 0.3
-              and up{container="oncegate"} offset 2m
+          (
+            count by (namespace) (max by (namespace, pod) (up{container="oncegate"}) == 0)
+              or count by (namespace) (max by (namespace, pod) (min_over_time(up{container="oncegate"}[1m])) == 0)
+          ) and on (namespace) (
+            ALERTS{alertname="OncegateDown", alertstate="firing", container=""} or (
+              up{container="oncegate"} == 0
+                and avg_over_time(up{container="oncegate"}[3m]) < 0.3
+                and up{container="oncegate"} offset 2m
+            )
+          ) or (
+            count by (namespace, container) (max by (namespace, container, pod) (up{container="injector", job=~".*oncegate.*"}))
+              and on (namespace) up{container="injector", job=~".*oncegate.*"} offset 2m
+              unless on (namespace) avg_over_time(up{container="injector", job=~".*oncegate.*"}[3m]) >= 0.3
           )
         labels:
           severity: critical
           page: "true"
         annotations:
-          summary: "Oncegates in {{ $labels.namespace }} that don't answer: {{ $value }}"
-          description: Their applications can't write to Kafka. The query up{container="oncegate"} == 0 names the pods. Look at their events, and at the log of the last run.
+          summary: "{{ if $labels.container }}Injectors{{ else }}Oncegates{{ end }} in {{ $labels.namespace }} that don't answer: {{ $value }}"
+          description: >-
+            {{ if $labels.container }}Pods that ask for a sidecar can't be created, or get none. Running pods are not affected.
+            {{- else }}Their applications can't write to Kafka.{{ end }}
+            The query up{container="{{ or $labels.container "oncegate" }}"} == 0 names the pods. Look at their events, and at the log of the last run.
+      # Jobs don't live for two minutes. So it also begins with a pod that has failed for most of its
+      # life, if another one did so at least two minutes ago, until it ended.
       - alert: OncegateWritesFail
         expr: |
-          count by (namespace) (
-            oncegate_verdict{level="writes_fail"} == 1
-              and avg_over_time(oncegate_verdict{level="writes_fail"}[3m]) > 0.7
-              and oncegate_verdict{level="writes_fail"} offset 2m
+          (
+            count by (namespace) (max by (namespace, pod) (oncegate_verdict{level="writes_fail"}) == 1)
+              or count by (namespace) (max by (namespace, pod) (max_over_time(oncegate_verdict{level="writes_fail"}[1m])) == 1)
+          ) and on (namespace) (
+            ALERTS{alertname="OncegateWritesFail", alertstate="firing"} or (
+              oncegate_verdict{level="writes_fail"} == 1
+                and avg_over_time(oncegate_verdict{level="writes_fail"}[3m]) > 0.7
+                and oncegate_verdict{level="writes_fail"} offset 2m
+            ) or (
+              oncegate_verdict{level="writes_fail"} == 1
+                and avg_over_time(oncegate_verdict{level="writes_fail"}[10m]) >= 0.5
+                and on (namespace) (
+                  max_over_time(oncegate_verdict{level="writes_fail"}[4m] offset 2m) == 1
+                    and last_over_time(oncegate_verdict{level="writes_fail"}[6m]) == 1
+                    and avg_over_time(oncegate_verdict{level="writes_fail"}[10m]) >= 0.5
+                    unless oncegate_verdict{level="writes_fail"}
+                )
+            )
           )
         labels:
           severity: critical
@@ -241,15 +272,22 @@ groups:
         annotations:
           summary: "Pods in {{ $labels.namespace }} whose writes fail: {{ $value }}"
           description: Producers wait or get errors. Often Kafka or the shared store is down. The status page and the log of each pod name the cause.
+      # Oncegate itself bridges a minute here, so only a pod that is away gets more time. Sidecars of
+      # older releases lack this metric. Their verdict can't stand in, since observed repeats change it.
       - alert: OncegatePodsNotProtected
         expr: |
-          count by (namespace) (
-            (oncegate_needs_attention{level="not_protected"} or oncegate_verdict{level="not_protected"}) == 1
-              and (
-                avg_over_time(oncegate_needs_attention{level="not_protected"}[3m])
-                  or avg_over_time(oncegate_verdict{level="not_protected"}[3m])
-              ) > 0.7
-              and oncegate_verdict{level="not_protected"} offset 2m
+          (
+            count by (namespace) (max by (namespace, pod) (oncegate_needs_attention{level="not_protected"}) == 1)
+              or count by (namespace) (
+                max by (namespace, pod) (max_over_time(oncegate_needs_attention{level="not_protected"}[1m])) == 1
+                  unless on (namespace, pod) oncegate_needs_attention{level="not_protected"}
+              )
+          ) and on (namespace) (
+            ALERTS{alertname="OncegatePodsNotProtected", alertstate="firing"} or (
+              oncegate_needs_attention{level="not_protected"} == 1
+                and avg_over_time(oncegate_needs_attention{level="not_protected"}[3m]) > 0.7
+                and oncegate_needs_attention{level="not_protected"} offset 2m
+            )
           )
         labels:
           severity: warning
@@ -257,10 +295,22 @@ groups:
         annotations:
           summary: "Pods in {{ $labels.namespace }} that are not protected: {{ $value }}"
           description: Writes succeed, but messages can be stored twice. The status page and the log of each pod say why, and what to do.
+      # For sidecars of older releases, the verdict stands in for oncegate_needs_attention.
+      # A pod that has just started can't count the open conflicts before Kafka answers. So the page
+      # stays if the last count was above 0, and a restart or an outage explains that there is none.
       - alert: OncegateMessagesMayBeLost
         expr: |
           count by (namespace) (
-            (oncegate_needs_attention{level="may_be_lost"} or oncegate_verdict{level="may_be_lost"}) == 1
+            max by (namespace, pod) (oncegate_needs_attention{level="may_be_lost"} or oncegate_verdict{level="may_be_lost"}) == 1
+          ) or (
+            count by (namespace) (max by (namespace, pod) (
+              max_over_time(oncegate_open_conflicts[90s]) > 0
+                or max_over_time(oncegate_verdict{level="writes_fail"}[90s]) == 1
+                or up{container="oncegate"} == 0
+            ))
+              and on (namespace) ALERTS{alertname="OncegateMessagesMayBeLost", alertstate="firing"}
+              and on (namespace) last_over_time(oncegate_open_conflicts[1d]) > 0
+              unless on (namespace) oncegate_open_conflicts
           )
         for: 1m
         labels:
@@ -269,13 +319,18 @@ groups:
         annotations:
           summary: "Pods in {{ $labels.namespace }} that say that messages may be lost: {{ $value }}"
           description: Messages were acknowledged, and may be missing in their topic. Often a skipped conflict waits for a decision. Read the status page of such a pod before you replace it.
+      # A full store stops no write of a pod whose rules only observe.
       - alert: OncegateRunningOut
         expr: |
-          count by (namespace) (
-            oncegate_keys_store_memory_ratio >= 0.8
+          count by (namespace) (max by (namespace, pod) (
+            (
+              oncegate_keys_store_memory_ratio >= 0.8 unless on (namespace, pod) (
+                oncegate_rule_info{mode="observe"} unless on (namespace, pod) oncegate_rule_info{mode="enforce"}
+              )
+            )
               or (irate(oncegate_journal_errors_total[5m]) > 0 and oncegate_journal_errors_total)
               or oncegate_injector_certificate_expiry_timestamp_seconds - time() < 604800
-          )
+          ))
         for: 2m
         labels:
           severity: warning
