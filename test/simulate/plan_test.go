@@ -332,6 +332,9 @@ func (p plan) String() string {
 	if p.keys.place != noKeys {
 		fmt.Fprintf(&b, "  %v\n", p.keys)
 	}
+	if p.keys.place == inStore {
+		fmt.Fprintf(&b, "  the store has MSETEX: %v\n", p.hasMSETEX())
+	}
 	for _, c := range p.clients {
 		fmt.Fprintf(&b, "  %v\n", c)
 	}

@@ -34,6 +34,7 @@ const (
 	keysForgotten   // keys are forgotten within the window
 	pendingIsStored // a key that is pending in the store counts as stored
 	claimExpires    // a pending key is free again after a moment
+	groupIsSplit    // a group counts as claimed although only a part of it was free
 	storeNotShared  // the Oncegates don't see each other's keys
 	outageIgnored   // records are written while the store is down
 
@@ -73,6 +74,7 @@ var planted = [bugs]struct {
 	keysForgotten:   {"keys are forgotten early", "memory", "twice", 2},
 	pendingIsStored: {"a pending key is stored", "shared", "lost", 2},
 	claimExpires:    {"a claim expires", "shared", "twice", 3},
+	groupIsSplit:    {"a group is split", "shared", "twice", 2},
 	storeNotShared:  {"the store is not shared", "shared", "twice", 4},
 	outageIgnored:   {"an outage is ignored", "shared", "twice", 3},
 

@@ -17,6 +17,8 @@ import (
 	"github.com/alicebob/miniredis/v2"
 	"github.com/alicebob/miniredis/v2/proto"
 	"github.com/alicebob/miniredis/v2/server"
+
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 const storeAddr = "store:6379"
@@ -139,15 +141,23 @@ func (c *storeConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// isClaim reports whether a command sets a key and asks what it held.
-func isClaim(command []string) bool { return command[0] == "set" && slices.Contains(command, "get") }
+func isClaim(command []string) bool { return redis.Claims(command) > 0 }
+
+// isNews reports whether a command tells what became of claims.
+func isNews(command []string) bool {
+	isSet := command[0] == "set" || command[0] == "msetex"
+	return strings.HasPrefix(command[0], "eval") || isSet && slices.Contains(command, "px") && !slices.Contains(command, "nx")
+}
+
+// hasMSETEX reports whether the store knows that command.
+func (p plan) hasMSETEX() bool { return p.seed%2 == 0 }
 
 // count returns how many claims a pipeline has, and how many commands that tell what became of claims.
 func (p *pipeline) count() (claims, news int) {
 	for _, command := range p.commands {
 		if isClaim(command) {
 			claims++
-		} else if strings.HasPrefix(command[0], "eval") || command[0] == "set" && slices.Contains(command, "px") && !slices.Contains(command, "nx") {
+		} else if isNews(command) {
 			news++
 		}
 	}
@@ -164,14 +174,25 @@ func (s *store) run(c *storeConn, commands [][]string) []byte {
 		if command[0] == "info" {
 			c.session.WriteBulk(fmt.Sprintf("run_id:%d\r\nmaxmemory_policy:noeviction\r\n", s.starts))
 		} else {
-			s.data.Server().Dispatch(c.session, s.w.bug.command(c, command))
-			s.history = append(s.history, ranAt{now, command})
+			s.data.Server().Dispatch(c.session, s.known(s.w.bug.command(c, command)))
+			s.history = append(s.history, ranAt{now, s.known(command)})
 		}
 		c.session.Flush()
 		all = append(all, s.w.bug.result(command, c.answers.Bytes())...)
 		c.answers.Reset()
 	}
 	return all
+}
+
+// known returns a command as miniredis knows it.
+func (s *store) known(command []string) []string {
+	if !s.w.plan.hasMSETEX() {
+		return command
+	}
+	if s.w.bug == groupIsSplit && isClaim(command) {
+		return redis.MSETEX{Shards: 2, AnyCounts: true}.Script(command)
+	}
+	return redis.Whole.Script(command)
 }
 
 // collect sends the pipelines on their way that the proxy has written. Neither their order nor their

@@ -22,7 +22,7 @@ const chunkSize = 1000
 
 // read reads a partition from its bookmark to its end. After each Fetch, it lets other topics have their turn.
 func (r *round) read(ctx context.Context, p *partition, bookmark int64) error {
-	c := &refill.Chunk{Partition: p.index, From: bookmark, To: bookmark}
+	c := &refill.Chunk{Partition: p.index, From: bookmark, To: bookmark, OnlyFollows: !r.closesGap}
 	for c.From < p.end {
 		if err := r.readInTurn(ctx, p, c); err != nil {
 			return err

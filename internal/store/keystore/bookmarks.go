@@ -109,7 +109,8 @@ func (s *backend) exec(ctx context.Context, to pipeliner, add func(redis.Pipelin
 	pipe := to.Pipeline()
 	add(pipe)
 	cmds := pipe.Cmds()
-	p, err := s.enter(ctx, refilling, len(cmds))
+	_, size := firstOf(cmds, math.MaxInt)
+	p, err := s.enter(ctx, refilling, size)
 	if err != nil {
 		return cmds, err
 	}

@@ -44,7 +44,19 @@ const extraPendingTTL = 24 * time.Hour
 type request struct {
 	batch *Batch
 	i     int // the index of its record
-	at    int // the index of its first command
+
+	// These are about the last command that was made for it.
+	at      int // its index in its pipeline
+	answer  *redis.StatusCmd
+	isGroup bool
+}
+
+// wasFree reports whether the store has said that the id is claimed now.
+func (q *request) wasFree() bool {
+	if q.isGroup {
+		return q.answer.Val() == "1"
+	}
+	return q.answer != nil && q.answer.Err() == redis.Nil
 }
 
 // Claim claims the ids of some batches. If it fails, Batch.Unsure says
@@ -87,9 +99,9 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	if err := s.down.Load(); err != nil {
 		return *err
 	}
-	claims := newSetList()
-	defer claims.release()
-	err := s.sendClaims(ctx, requests, claims)
+	sets := newSetList()
+	defer sets.release()
+	err := s.sendClaims(ctx, requests, sets)
 	if err != nil {
 		s.noteUnanswered(batches)
 		return err
@@ -97,14 +109,14 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	for n := range requests {
 		q := &requests[n]
 		h := &q.batch.Held[q.i]
-		if claims.all[n].Err() == redis.Nil { // the id was free
+		if q.wasFree() {
 			*h = keys.Held{Slot: q.batch.Slot, At: q.batch.At}
 			if r := &q.batch.Records[q.i]; r.IsExact() {
 				h.Place = r.At(0, 0)
 			}
 			continue
 		}
-		*h, err = parse(claims.all[n].Val(), q.batch.Slot.Topic)
+		*h, err = parse(q.answer.Val(), q.batch.Slot.Topic)
 		if err != nil {
 			s.errors.Add(1)
 			s.unreadable.Do(func() {
@@ -117,68 +129,6 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 		b.Unsure = false
 	}
 	return nil
-}
-
-// sendClaims sends a command for each request, which it takes from claims. It sets Unsure if a batch may have claimed an id.
-func (s *backend) sendClaims(ctx context.Context, requests []request, claims *setList) error {
-	p, err := s.enter(ctx, claiming, len(requests))
-	if err != nil {
-		return err
-	}
-	defer p.leave()
-	var updates []*update
-	switch {
-	case s.updatesCanWait():
-		defer s.flushSoon()
-	case len(requests) <= laneSizes[0]:
-		updates = s.takeUpdatesFor(requests)
-	default: // as many as it will cause, so that they don't pile up
-		for range (len(requests) - 1) / maxCommands {
-			if err := p.send(ctx, s.takeUpdates(maxCommands), nil); err != nil {
-				return err
-			}
-		}
-		updates = s.takeUpdates(maxCommands)
-	}
-	pipe, checkEpoch := s.client().Pipeline(), func() {}
-	s.appendClaims(ctx, pipe, requests, claims)
-	if requests[0].batch.IsFilled {
-		checkEpoch = s.watchEpoch(ctx, pipe)
-	}
-	ahead := sizeOf(updates)
-	err = p.send(ctx, updates, pipe.Cmds())
-	if err == nil {
-		checkEpoch()
-	}
-	for n, q := range requests {
-		if ahead+q.at < p.sent {
-			q.batch.epoch, q.batch.asked = p.epoch, q.i+1
-			q.batch.Unsure = q.batch.Unsure || err != nil || claims.all[n].Err() == redis.Nil
-		}
-	}
-	return err
-}
-
-func (s *backend) appendClaims(ctx context.Context, pipe redis.Pipeliner, requests []request, claims *setList) {
-	var current *Batch
-	var claim string
-	var plain, ttl any // each conversion to any would allocate
-	var names texts
-	names.Grow(len(requests) * nameLen)
-	for n := range requests {
-		q := &requests[n]
-		q.at = pipe.Len()
-		if q.batch != current {
-			current, claim = q.batch, pending(q.batch.Slot, q.batch.At)
-			plain, ttl = claim, milliseconds(s.window(current.Window)+extraPendingTTL)
-			addSummary(ctx, pipe, current)
-		}
-		r, value := &current.Records[q.i], plain
-		if r.IsExact() {
-			value = pendingAs(claim, r)
-		}
-		pipe.Process(ctx, noRetry{claims.set(names.name(r.Key), value, "nx", "get", "px", ttl)})
-	}
 }
 
 // firstMarks finds the first record with each Mark. It is a hash table with linear probing, since a
@@ -211,11 +161,3 @@ func milliseconds(d time.Duration) string { return strconv.FormatInt(max(1, d.Mi
 
 // window returns the window of a rule, or Config.Window if the rule has none.
 func (s *backend) window(ofRule time.Duration) time.Duration { return cmp.Or(ofRule, s.cfg.Window) }
-
-// noRetry is a command that the client library must not retry after a lost response. Between the two attempts,
-// another process may have stored one of the ids in the slot, and freed another one. The response to the
-// retry would hide that.
-type noRetry struct{ *redis.StatusCmd }
-
-// NoRetry implements redis.Cmder.
-func (noRetry) NoRetry() bool { return true }

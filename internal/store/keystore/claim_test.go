@@ -1,30 +1,16 @@
 package keystore
 
-import (
-	"bytes"
-	"sync/atomic"
-	"testing"
-
-	"github.com/oncegate/oncegate/test/kit/redis"
-)
+import "testing"
 
 // A key comes twice in a batch. It is claimed once, since two answers could differ. The model
 // check of dedup/keys shows how that loses a record.
 func TestKeyIsClaimedOnce(t *testing.T) {
-	var claims atomic.Int64
-	relay, err := redis.Relay(redis.Start(t).Addr, func(p redis.Piece) {
-		claims.Add(int64(bytes.Count(p.Bytes, []byte(nameOf(batch(1, "a").Records[0].Key)))))
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { relay.Close() })
-	s := open(t, nil, relay.Addr().String())
-	s.claim(t, 1, "c")
-	expect(t, "answers", s.claim(t, 2, "abcac"), "mine", "mine", "#1", "mine", "#1")
-	if n := claims.Load(); n > 1 {
-		t.Errorf("the key was claimed %d times", n)
-	}
+	store := startService(t)
+	s := byHand(t, nil, store.addr)
+	expect(t, "in a group", s.claim(t, 1, "cdc"), "mine", "mine", "mine")
+	expect(t, "its commands", store.commandsFor(), "msetex 2 nx")
+	expect(t, "beside a repeat", s.claim(t, 2, "abcac"), "mine", "mine", "#1", "mine", "#1")
+	expect(t, "the group sets nothing", store.commandsFor(), "msetex 3 nx", "set nx", "set nx", "set nx")
 }
 
 // Two records have keys of their own, but look the same in the log. They must be in one slot.

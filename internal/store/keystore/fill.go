@@ -8,7 +8,6 @@ import (
 	"github.com/redis/go-redis/v9"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/ids/filling"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/ids/sizing"
@@ -22,6 +21,8 @@ type share struct {
 	ids     []*refill.ID
 	marks   update
 	hasLeft bool // see refill.Change.IsLeft
+
+	isLikelyKnown bool // the store should have its ids already
 }
 
 func (x *index) Add(ctx context.Context, c *refill.Chunk) error {
@@ -89,6 +90,7 @@ func (x *index) addTo(ctx context.Context, m master, c *refill.Chunk, sh *share,
 		return err
 	}
 	author := roster.Author(x.party, checked, now)
+	sh.isLikelyKnown = c.OnlyFollows && c.From >= mark.FirstEnd
 	err = x.addShare(ctx, conn, sh, author, mark.FirstEnd)
 	if isRedirection(err) { // a hash slot is moving. If the master itself was replaced, it will redirect the bookmark, too
 		err = x.addShare(ctx, x.client(), sh, author, mark.FirstEnd)
@@ -131,32 +133,31 @@ const overrule = `local was = redis.call('GET', KEYS[1])
 if not was or was == ARGV[1] or string.find(was, '^[PQ]') then redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
 return ''`
 
-// addShare writes marks and ids. Nearly every id takes one SET: it is new to the store, or its entry is right.
-func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, author refill.Author, firstEnd int64) error {
-	sets, now := newSetList(), time.Now().UnixMilli()
-	defer sets.release()
-	_, err := x.exec(ctx, to, func(pipe redis.Pipeliner) {
-		sh.marks.until = time.UnixMilli(now + x.terms.Window)
-		appendMarks(ctx, pipe, &sh.marks)
-		var text texts
-		text.Grow(len(sh.ids) * (nameLen + storedLen + fineLen))
-		for _, id := range sh.ids {
-			// The options are in capitals, so that a trace shows that this is not a claim.
-			pipe.Process(ctx, sets.set(text.name(id.Key), text.stored(id.Place), "NX", "GET", "PX", max(1, id.At+author.Adds-now)))
+// addShare writes marks and ids. Nearly every id is new to the store, or its entry is right.
+func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, author refill.Author, firstEnd int64) (err error) {
+	var text texts
+	text.Grow(len(sh.ids) * nameLen)
+	names, entries := make([]string, len(sh.ids)), make([]string, len(sh.ids))
+	for n, id := range sh.ids {
+		names[n] = text.name(id.Key)
+	}
+	if sh.isLikelyKnown { // reading costs the store a third of a SET that changes nothing
+		if entries, err = x.readEntries(ctx, to, names); err != nil {
+			return err
 		}
-	})
-	if err != nil {
+	}
+	now := time.Now().UnixMilli()
+	if err := x.addMissing(ctx, to, sh, names, entries, author.Adds); err != nil {
 		return err
 	}
 	var changes [][]any
 	for n, id := range sh.ids {
-		was := sets.all[n]
-		if was.Err() == redis.Nil {
+		if entries[n] == "" {
 			id.Copy = refill.FirstCopy
 			sh.hasLeft = sh.hasLeft || author.Adds < author.Window
 			continue
 		}
-		held, err := parse(was.Val(), x.topic)
+		held, err := parse(entries[n], x.topic)
 		if err != nil { // a later release has written it
 			continue
 		}
@@ -164,10 +165,35 @@ func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, author re
 		change := author.Overrule(id, held, id.Place.Offset < firstEnd)
 		sh.hasLeft = sh.hasLeft || change.IsLeft
 		if change.Until > now {
-			changes = append(changes, []any{"eval", overrule, 1, was.name, was.Val(), stored(change.Place), change.Until - now})
+			changes = append(changes, []any{"eval", overrule, 1, names[n], entries[n], stored(change.Place), change.Until - now})
 		}
 	}
 	_, err = x.execAll(ctx, to, changes)
+	return err
+}
+
+// addMissing writes a share's marks, and then each id whose entry is "". If the store has one after all, that becomes its entry.
+// A new one lives until the end of this window.
+func (x *index) addMissing(ctx context.Context, to pipeliner, sh *share, names, entries []string, window int64) error {
+	sets, now := newSetList(), time.Now().UnixMilli()
+	defer sets.release()
+	var missing []int
+	_, err := x.exec(ctx, to, func(pipe redis.Pipeliner) {
+		sh.marks.until = time.UnixMilli(now + x.terms.Window)
+		appendMarks(ctx, pipe, &sh.marks)
+		var text texts
+		for n, id := range sh.ids {
+			if entries[n] != "" {
+				continue
+			}
+			missing = append(missing, n)
+			// The options are in capitals, so that a trace shows that this is not a claim.
+			pipe.Process(ctx, sets.set(names[n], text.stored(id.Place), "NX", "GET", "PX", max(1, id.At+window-now)))
+		}
+	})
+	for i, n := range missing {
+		entries[n] = sets.all[i].Val()
+	}
 	return err
 }
 
@@ -182,23 +208,4 @@ func (s *backend) execAll(ctx context.Context, to pipeliner, commands [][]any) (
 		answers = append(answers, cmd.(*redis.StringCmd).Val())
 	}
 	return answers, err
-}
-
-// LookUp returns what a store holds for some ids, or nil for each that it lacks. It changes nothing.
-//
-//go:noinline
-func LookUp(ctx context.Context, store *Store, ids []refill.ID) ([]*keys.Held, error) {
-	s := store.hidden.(*backend)
-	var gets [][]any
-	for _, id := range ids {
-		gets = append(gets, []any{"get", nameOf(id.Key)})
-	}
-	values, err := s.execAll(ctx, s.client(), gets)
-	all := make([]*keys.Held, len(values))
-	for i, value := range values {
-		if held, err := parse(value, [16]byte{}); err == nil {
-			all[i] = &held
-		}
-	}
-	return all, err
 }

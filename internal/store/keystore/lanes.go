@@ -12,7 +12,8 @@ import (
 )
 
 // Pipelines queue in this process, and not at the store; see package flow. Each kind of work has a lane for each size. So a
-// single payment does not queue behind a backlog, and neither do the outcomes of that backlog.
+// single payment does not queue behind a backlog, and neither do the outcomes of that backlog. A command for a group of ids
+// counts as one command for each.
 
 // work is a kind of pipelines.
 type work int
@@ -108,7 +109,7 @@ type permit struct {
 	down  *error // backend.down when it began to queue
 
 	// These are about the last call of run.
-	sent  int    // how many commands may have reached the store
+	sent  int    // how many commands may have reached the store; send does not count those of updates
 	epoch uint64 // the store's, at its first answer
 }
 
@@ -168,7 +169,9 @@ func (p *permit) runPortion(ctx context.Context, to pipeliner, cmds []redis.Cmde
 	if err := cmp.Or(ctx.Err(), p.newOutage()); err != nil {
 		return err
 	}
-	p.lane.with(func(limit *flow.Limit) { cmds = cmds[:min(len(cmds), limit.Portion(p.size))] })
+	var size int
+	p.lane.with(func(limit *flow.Limit) { size = limit.Portion(p.size) })
+	cmds, size = firstOf(cmds, size)
 	pipe, began := to.Pipeline(), time.Now()
 	pipe.BatchProcess(ctx, cmds...)
 	err := p.store.patience.await(ctx, func(ctx context.Context) error {
@@ -186,9 +189,18 @@ func (p *permit) runPortion(ctx context.Context, to pipeliner, cmds []redis.Cmde
 		}
 	}
 	if err == nil || isAnswer(err) || isTimeout(err) {
-		p.lane.with(func(limit *flow.Limit) { limit.Answered(p.size, len(cmds), int64(time.Since(began))) })
+		p.lane.with(func(limit *flow.Limit) { limit.Answered(p.size, size, int64(time.Since(began))) })
 	}
 	return err
+}
+
+// firstOf returns as many of the first commands as it takes to reach a size, and their size.
+func firstOf(cmds []redis.Cmder, enough int) (some []redis.Cmder, size int) {
+	n := 0
+	for ; n < len(cmds) && size < enough; n++ {
+		size += idsIn(cmds[n])
+	}
+	return cmds[:n], size
 }
 
 // isAnswer reports whether an error is the store's own word. redis.Nil is one.

@@ -17,7 +17,8 @@ import (
 //
 // If the store permanently refuses one command, the others are not affected. If that command is an update,
 // its id stays pending; when the record comes again, Oncegate finds out whether it is stored. If it is one
-// of the other commands, send returns the refusal, but the store does not count as down.
+// of the other commands, send returns the refusal, but the store does not count as down. A refused group is no
+// error: the updates are queued again, and the caller finds its own among the answers.
 func (s *backend) send(ctx context.Context, updates []*update, addCommands func(redis.Pipeliner)) error {
 	pipe := s.client().Pipeline()
 	addCommands(pipe)
@@ -40,11 +41,17 @@ func (p *permit) send(ctx context.Context, updates []*update, others []redis.Cmd
 	}
 	cmds := append(pipe.Cmds(), others...)
 	err := p.run(ctx, s.client(), cmds)
+	p.sent = max(0, p.sent-pipe.Len())
 	if err == redis.Nil || isFinal(err) {
 		err = temporaryError(cmds)
 	}
 	if err == nil {
-		s.confirm(updates)
+		if s.noteRefusedGroups(cmds) {
+			s.requeue(updates)
+			s.flushSoon()
+		} else {
+			s.confirm(updates)
+		}
 		s.noteRefusal(pipe.Cmds())
 		return s.noteRefusal(others)
 	}
@@ -99,7 +106,7 @@ func isTooOld(err error) bool { return redis.HasErrorPrefix(err, "syntax error")
 // noteRefusal returns the first refusal of a command, if there is one. It logs each kind of command once.
 func (s *backend) noteRefusal(cmds []redis.Cmder) error {
 	for _, cmd := range cmds {
-		if cmd.Err() == nil || cmd.Err() == redis.Nil {
+		if cmd.Err() == nil || cmd.Err() == redis.Nil || isRefusedGroup(cmd) {
 			continue
 		}
 		err := fmt.Errorf("the shared store refuses %s: %w", strings.ToUpper(cmd.Name()), cmd.Err())

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // These tests run in a bubble, so their times are exact on any machine. The client library is the real one.
@@ -78,7 +79,7 @@ func (s *slowServer) serve(conn net.Conn) {
 		return conn.Read(p)
 	}), 16<<10)
 	// A dead server leaves the connection open.
-	for command := readCommand(in); command != nil && !s.isDead.Load(); command = readCommand(in) {
+	for command := redis.ReadCommand(in); command != nil && !s.isDead.Load(); command = redis.ReadCommand(in) {
 		due = append(due, s.answer(command))
 	}
 }
@@ -87,29 +88,14 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// readCommand returns nil at the end of the connection.
-func readCommand(in *bufio.Reader) (words []string) {
-	number := func() int {
-		line, _ := in.ReadString('\n')
-		n, _ := strconv.Atoi(strings.Trim(line, "*$\r\n"))
-		return n
-	}
-	for range number() {
-		word := make([]byte, number()+2)
-		if _, err := io.ReadFull(in, word); err != nil {
-			return nil
-		}
-		words = append(words, string(word[:len(word)-2]))
-	}
-	return words
-}
-
 func (s *slowServer) answer(command []string) string {
 	switch {
-	case command[0] == "hello":
+	case command[0] == "hello", command[0] == "msetex":
 		return "-ERR unknown command\r\n"
 	case command[0] == "info":
 		return "+maxmemory_policy:noeviction\r\n"
+	case command[0] == "del":
+		return ":0\r\n"
 	case command[0] == "eval":
 		s.scripts.Add(1)
 		return "+" + strconv.Itoa(int(keys.OnlyOwner)) + "\r\n"

@@ -4,7 +4,8 @@
 // The store only says which slot an id belongs to. It is no lock, so nobody waits for an Oncegate that hangs.
 //
 // The store holds one string for each id (see value.go). A claim takes one round trip, unless the store is
-// slow (see lanes.go). Its outcome is sent with or after the next claims, or within a second.
+// slow (see lanes.go), or a repeat comes after a lull (see groups.go). Its outcome is sent with or after the next
+// claims, or within a second.
 package keystore
 
 import (
@@ -67,6 +68,10 @@ type backend struct {
 	patience *patience
 	silences *silences
 
+	abilities   abilities
+	lull        lull
+	refusesMGET atomic.Uint64 // the generation in which it has done so, plus 1
+
 	epoch    epoch
 	checked  checkedTopics
 	rosters  seenRosters
@@ -121,6 +126,7 @@ func newBackend(cfg Config) (*backend, error) {
 	}
 	s := &backend{cfg: cfg, near: near, process: rand.Text(), wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	s.unconfirmed = make(map[*update]bool)
+	s.abilities.generation = &s.generation
 	s.lanes = newLanes(s.timeout())
 	s.patience = newPatience(s.timeout())
 	s.silences = newSilences(s.connect, s.timeout())
@@ -232,6 +238,9 @@ func (s *backend) examine(ctx context.Context, conn *redis.Conn) (map[string]str
 func (s *backend) onConnect(ctx context.Context, conn *redis.Conn) error {
 	info, err := s.examine(ctx, conn)
 	if info == nil {
+		return err
+	}
+	if err := s.tryGroups(ctx, conn, info); err != nil {
 		return err
 	}
 	if s.single == nil || s.found.Load() != nil || info["run_id"] == "" || info["role"] == "slave" {

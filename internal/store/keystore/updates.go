@@ -150,9 +150,7 @@ func (s *backend) appendUpdate(ctx context.Context, pipe redis.Pipeliner, sets *
 	var left any = milliseconds(time.Until(u.until))
 	if time.Now().Before(u.uncheckedUntil) {
 		u.uncheckedUntil = time.Time{} // if it is sent again, the store may be another one
-		for i, name := range u.names {
-			pipe.Process(ctx, sets.set(name, &u.values[i], "px", left))
-		}
+		s.appendSets(ctx, pipe, sets, u, left)
 		return
 	}
 	script := settle
@@ -161,5 +159,19 @@ func (s *backend) appendUpdate(ctx context.Context, pipe redis.Pipeliner, sets *
 	}
 	for i := range u.names {
 		pipe.Eval(ctx, script, u.names[i:i+1], u.claim, left, u.values[i])
+	}
+}
+
+// appendSets adds the commands that set the values of an update, whatever the old ones are.
+func (s *backend) appendSets(ctx context.Context, pipe redis.Pipeliner, sets *setList, u *update, lifetime any) {
+	if can, _ := s.abilities.ofAll(); can < settlesGroups || len(u.names) == 1 {
+		for i, name := range u.names {
+			pipe.Process(ctx, sets.set(name, &u.values[i], "px", lifetime))
+		}
+		return
+	}
+	for i := 0; i < len(u.names); i += maxGroup {
+		end := min(i+maxGroup, len(u.names))
+		pipe.Process(ctx, &group{Cmder: setAll(ctx, "msetex", u.names[i:end], u.values[i:end], "px", lifetime), ids: end - i})
 	}
 }

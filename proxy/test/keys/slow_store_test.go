@@ -1,7 +1,6 @@
 package keys_test
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -104,12 +103,11 @@ func TestRetriesGiveASlowStoreNoMoreWork(t *testing.T) {
 	const count = 3000
 	server := redis.Start(t)
 	var claims atomic.Int64
-	counting, err := redis.Relay(server.Addr, func(p redis.Piece) { claims.Add(int64(bytes.Count(p.Bytes, []byte("nx\r\n$3\r\nget")))) })
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { counting.Close() })
-	way := redis.Limit(t, counting.Addr().String(), 1000)
+	counting := redis.Edit(t, server.Addr, func(_ int, command []string) []string {
+		claims.Add(int64(redis.Claims(command)))
+		return command
+	})
+	way := redis.Limit(t, counting, 1000)
 	r := NewRig(t, Sharing(t, &redis.Server{Addr: way.Addr}), Patient)
 	b := backlogOf(0, count)
 	for attempt := range int64(2) {

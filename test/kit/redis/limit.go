@@ -14,7 +14,7 @@ import (
 )
 
 // Limited is a relay that passes only so many commands a second on to a server. Like Redis, it serves its connections in turn,
-// 16 KiB at a time.
+// 16 KiB at a time. A command with several of Oncegate's names counts once for each.
 type Limited struct {
 	Addr     string
 	Commands atomic.Int64 // that it has passed on
@@ -43,7 +43,7 @@ func Limit(t testing.TB, server string, perSecond int) *Limited {
 	return l
 }
 
-// burst is more commands than fit into 16 KiB.
+// burst is more writes than fit into 16 KiB.
 const burst = 400
 
 // SetRate changes the limit.
@@ -54,6 +54,7 @@ func (l *Limited) await(piece []byte) {
 	if piece[0] == '*' {
 		commands++
 	}
+	commands = max(commands, bytes.Count(piece, []byte("\r\noncegate:")))
 	time.Sleep(l.limiter.ReserveN(time.Now(), min(commands, burst)).Delay())
 	l.Commands.Add(int64(commands))
 }

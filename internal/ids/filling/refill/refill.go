@@ -39,6 +39,8 @@ type Chunk struct {
 	Lack      Lack
 	// LacksSchema says that another Schema Registry may give one of its records an id.
 	LacksSchema bool
+	// OnlyFollows says that no id is known to be missing, so the store has probably got them all from their claims.
+	OnlyFollows bool
 
 	newest      int64 // the newest timestamp so far that is not in the future
 	backdatedAt int64 // when the last record was stored, at the latest, that gave no id although it follows one of the window

@@ -1,0 +1,143 @@
+package keystore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A claim of a group must be all or nothing. Some services split a command over hidden shards, so that neither answer of
+// MSETEX NX says which ids are claimed. No version number tells that, and the next connection may lead to another server.
+// So each new connection is tried before its first use.
+
+// ability is what MSETEX can be used for.
+type ability int
+
+const (
+	noGroups ability = iota
+	settlesGroups
+	claimsGroups // and settles them
+)
+
+// abilities knows what the connections of a client can do. The library chooses the connection for a pipeline, so the least
+// ability counts, until all connections are dropped.
+type abilities struct {
+	generation *atomic.Uint64 // see dropConnections
+
+	trials      atomic.Uint64
+	hasAnswered atomic.Bool   // a trial, at any time
+	hangsUp     atomic.Bool   // the service closes a connection when it gets a command that it does not know
+	setbacks    atomic.Uint64 // how often a connection was found that can't claim groups
+
+	mu      sync.Mutex
+	least   ability
+	isKnown bool
+	knownIn uint64 // a generation
+}
+
+// note records what a connection can do.
+func (a *abilities) note(can ability) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if can < claimsGroups {
+		a.setbacks.Add(1)
+	}
+	generation := a.generation.Load()
+	if a.isKnown && a.knownIn == generation {
+		can = min(can, a.least)
+	}
+	a.least, a.isKnown, a.knownIn = can, true, generation
+}
+
+// ofAll returns what all connections can do, and whether there is one.
+func (a *abilities) ofAll() (can ability, isKnown bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.isKnown || a.knownIn != a.generation.Load() {
+		return noGroups, false
+	}
+	return a.least, true
+}
+
+// forClaim returns the first word of the commands that claim groups, or nil if some connection can't do that.
+func (a *abilities) forClaim() *guardedWord {
+	word := &guardedWord{a, a.setbacks.Load()}
+	if can, _ := a.ofAll(); can < claimsGroups {
+		return nil
+	}
+	return word
+}
+
+// guardedWord is the word "msetex" in a claim. The claim's pipeline may get a new connection, which then fails its trial. The
+// library asks for the word only after that. It then gets one that no server knows, so the store refuses the group.
+type guardedWord struct {
+	of       *abilities
+	setbacks uint64 // when the claim has begun
+}
+
+func (w *guardedWord) String() string { return "msetex" }
+
+// MarshalBinary implements encoding.BinaryMarshaler.
+func (w *guardedWord) MarshalBinary() ([]byte, error) {
+	if w.of.setbacks.Load() != w.setbacks {
+		return []byte("oncegate-no-group"), nil
+	}
+	return []byte("msetex"), nil
+}
+
+// tryGroups finds out what a new connection can do. info is its server's.
+func (s *backend) tryGroups(ctx context.Context, conn *redis.Conn, info map[string]string) error {
+	a := &s.abilities
+	least, isKnown := a.ofAll()
+	// A cluster refuses a command with several hash slots, and a replica any write.
+	if isKnown && least == noGroups || a.hangsUp.Load() || info["cluster_enabled"] == "1" || info["role"] == "slave" {
+		a.note(noGroups)
+		return nil
+	}
+	can, err := trial(ctx, conn, fmt.Sprintf("%strial:%s:%d:", prefix, s.process, a.trials.Add(1)))
+	if err == nil {
+		a.hasAnswered.Store(true)
+		a.note(can)
+	} else if !a.hasAnswered.Load() && !isTimeout(err) && ctx.Err() == nil {
+		a.hangsUp.Store(true)
+	}
+	return err
+}
+
+// trialSize is so large that the names of a trial never lie on one shard by chance.
+const trialSize = 32
+
+// trial tries MSETEX with names of its own, and removes them again. Its error is one of the connection.
+func trial(ctx context.Context, conn *redis.Conn, stem string) (ability, error) {
+	names, values := make([]string, trialSize), slices.Repeat([]string{"1"}, trialSize)
+	for i := range names {
+		names[i] = fmt.Sprint(stem, i)
+	}
+	const lifetime = 10_000 // in milliseconds, in case the connection breaks
+	// The options are in capitals, so that a trace shows that this is not a claim.
+	take := redis.NewStatusCmd(ctx, "set", names[trialSize/2], "1", "PX", lifetime)
+	claim := setAll(ctx, "msetex", names, values, "NX", "PX", lifetime)
+	afterClaim := redis.NewIntCmd(ctx, withNames("del", names)...)
+	settle := setAll(ctx, "msetex", names, values, "PX", lifetime)
+	afterSettle := redis.NewIntCmd(ctx, withNames("del", names)...)
+
+	pipe := conn.Pipeline()
+	pipe.BatchProcess(ctx, take, claim, afterClaim, settle, afterSettle)
+	cmds, _ := pipe.Exec(ctx)
+	for _, cmd := range cmds {
+		if err := cmd.Err(); err != nil && !isAnswer(err) {
+			return noGroups, err
+		}
+	}
+	switch {
+	case settle.Val() != "1" || afterSettle.Val() != trialSize: // or it has put all names on one shard
+		return noGroups, nil
+	case take.Err() != nil || claim.Val() != "0" || afterClaim.Val() != 1:
+		return settlesGroups, nil
+	}
+	return claimsGroups, nil
+}
