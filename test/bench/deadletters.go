@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 const deadLetters = "deadletters"
@@ -118,7 +120,7 @@ func (c *costRun) startLetterSubject(row *costRow, kind, upstream string, hasLet
 		}
 	}
 	if kind == inStore {
-		store, err := c.startStore()
+		store, err := c.startStore(redis.Redis)
 		if err != nil {
 			return nil, err
 		}

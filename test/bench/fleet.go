@@ -178,7 +178,7 @@ func (f *idleFleet) pass(pod net.Conn, addr string) {
 
 // start returns when each pod knows its whole window. So a fleet can't be cheap by filling nothing.
 func (f *idleFleet) start(c *costRun, pattern string) error {
-	store, err := c.startStore()
+	store, err := c.startStore("")
 	if err != nil {
 		return err
 	}
@@ -282,7 +282,7 @@ func (f *idleFleet) payFirst(b *bench) error {
 		return err
 	}
 	defer client.Close()
-	p := &payer{&costSubject{next: int(time.Now().UnixMilli())}, client}
+	p := &payer{costSubject: &costSubject{next: int(time.Now().UnixMilli())}, client: client}
 	l, err := p.sendSingly(0, 0)
 	f.First = append(f.First, l.P50)
 	if l.Seconds > 5 {

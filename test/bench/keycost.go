@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/test/bench/load"
 	"github.com/oncegate/oncegate/test/bench/null"
 	"github.com/oncegate/oncegate/test/kit/kafka"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 const (
@@ -111,6 +112,9 @@ type costSubject struct {
 	topic string
 	store *program // nil if it has none
 	next  int      // the first id that it has not got yet
+
+	storeAddr string
+	bookmarks []string // their names in the store, once they are known
 }
 
 // runKeyCost measures what keys cost, beside the same topic without a rule. Within a row, the
@@ -253,7 +257,7 @@ func (c *costRun) startSubject(row *costRow, name, upstream string, relays *[]ne
 	case withState:
 		settings = append(settings, "STATE_DIR="+filepath.Join(c.dir, label))
 	case inStore:
-		store, err := c.startStore()
+		store, err := c.startStore(redis.Redis)
 		if err != nil {
 			return nil, err
 		}
@@ -272,7 +276,14 @@ func (c *costRun) startSubject(row *costRow, name, upstream string, relays *[]ne
 		}
 		settings = append(settings, "BENCH_PROFILE="+filepath.Join(c.profiles, label+".pprof"))
 	}
-	if s.subject = oncegateWith(name, settings...); isOld {
+	s.subject = c.oncegateOf(isOld, name, settings...)
+	return s, c.startSubjects([]*subject{s.subject}, upstream)
+}
+
+// oncegateOf is oncegateWith for this tree, or for the other revision.
+func (c *costRun) oncegateOf(isOld bool, name string, settings ...string) *subject {
+	s := oncegateWith(name, settings...)
+	if isOld {
 		s.start = func(b *bench, upstream string) (*program, string, error) {
 			if err := c.buildOld(); err != nil {
 				return nil, "", err
@@ -280,7 +291,7 @@ func (c *costRun) startSubject(row *costRow, name, upstream string, relays *[]ne
 			return startOncegate(b, c.old, upstream, settings...)
 		}
 	}
-	return s, c.startSubjects([]*subject{s.subject}, upstream)
+	return s
 }
 
 func (c *costRun) buildOld() error {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// costLine is a line of the results of keycost, deadletters or payments: one subject's run in one row.
+// costLine is a line of the results of keycost, deadletters, payments or stores: one subject's run in one row.
 type costLine struct {
 	Workload string  `json:"workload"`
 	Row      string  `json:"row"`
@@ -25,6 +25,8 @@ func (l costLine) rate() float64 { return float64(l.Records) / l.Seconds }
 
 // cpuPerRecord is in microseconds.
 func (l costLine) cpuPerRecord() float64 { return l.CPU * 1e6 / float64(l.Records) }
+
+func (l costLine) storeCPUPerRecord() float64 { return l.StoreCPU * 1e6 / float64(l.Records) }
 
 // title says what the row measures.
 func (r *costRow) title() string {
@@ -170,7 +172,7 @@ func writeKeyCostDetails(out io.Writer, all map[string]*lines) error {
 				fmt.Fprintf(out, "| %s | %s | %.0f | %.1f | %.1f | %.2f | %.2f |\n", r.name, s, medianOf(mine, costLine.rate),
 					medianOf(mine, func(l costLine) float64 { return l.P50 }), medianOf(mine, func(l costLine) float64 { return l.P99 }),
 					medianOf(mine, costLine.cpuPerRecord),
-					medianOf(mine, func(l costLine) float64 { return l.StoreCPU * 1e6 / float64(l.Records) }))
+					medianOf(mine, costLine.storeCPUPerRecord))
 			}
 		}
 	}

@@ -14,6 +14,7 @@
 //	go run ./test/bench keycost      what ids cost real clients, near and far; see -rows and -profiles
 //	go run ./test/bench deadletters  what dead-letter= costs, without repeats and with a tenth
 //	go run ./test/bench payments     one payment at a time, and full speed, beside real Kafka alone
+//	go run ./test/bench stores       the manual's rule with each store; with -revision, also repeats and single payments
 //	go run ./test/bench sizing       CPU and memory at fixed rates, with real Kafka
 //	go run ./test/bench fleet        ten idle pods whose rule matches 10, 100 and 1,000 topics
 //	go run ./test/bench all          all of these, into test/results/bench; "all real ids" only those; and then:
@@ -133,7 +134,7 @@ var workloads = map[string]func(*bench) error{
 	"sharing": (*bench).runSharing,
 	"retries": (*bench).runRetries, "producers": (*bench).runProducers, "real": (*bench).runReal,
 	"ids": (*bench).runIDs, "compare": (*bench).runCompare, keyCost: (*bench).runKeyCost, deadLetters: (*bench).runDeadLetters,
-	payments: (*bench).runPayments, sizing: (*bench).runSizing, fleet: (*bench).runFleet,
+	payments: (*bench).runPayments, stores: (*bench).runStores, sizing: (*bench).runSizing, fleet: (*bench).runFleet,
 }
 
 // runBench runs one workload. If to is not nil, the run is for the manual.
@@ -152,6 +153,8 @@ func runBench(what string, args []string, to *publication) (err error) {
 		rounds, duration = 5, 3*time.Second // a backlog needs time to show
 	case payments:
 		rounds, duration = 5, readingPause
+	case stores:
+		rounds, duration = 5, 2*readingPause
 	case sizing:
 		rounds, duration = 1, 3*readingPause
 	case fleet:
@@ -167,7 +170,7 @@ func runBench(what string, args []string, to *publication) (err error) {
 	sizes := flags.String("sizes", "1024,16384,102400,1048576", "sizes of record batches, in bytes")
 	flags.Float64Var(&b.openShare, "open", 0.5, "rate of the open loop, as a share of the frame proxy's rate in the closed loop; 0: no open loop")
 	flags.StringVar(&b.cpus, "subject-cpus", "", "CPUs that subjects are pinned to, as taskset -c takes them")
-	flags.StringVar(&b.compare, "revision", "", "for compare and keycost: the git revision to compare with")
+	flags.StringVar(&b.compare, "revision", "", "for compare, keycost and stores: the git revision to compare with")
 	flags.StringVar(&b.rows, "rows", "", "for keycost: some of "+rowNames()+"; by default, all but large")
 	flags.StringVar(&b.profiles, "profiles", "", "for keycost: a folder that gets a CPU profile of each Oncegate")
 	flags.StringVar(&b.subjectNames, "subjects", "direct,frame,retained,track,stamp,journal", "the subjects to measure")

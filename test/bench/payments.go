@@ -14,7 +14,10 @@ import (
 	"github.com/oncegate/oncegate/test/bench/load"
 )
 
-const payments = "payments"
+const (
+	payments          = "payments"
+	paymentPartitions = 6
+)
 
 var (
 	singlePayments = costRow{name: "one at a time", rate: 100}
@@ -26,6 +29,10 @@ var (
 type payer struct {
 	*costSubject
 	client *kgo.Client
+
+	// Of ten payments, so many repeat one of the first known payments.
+	repeats, known int
+	sent           int
 }
 
 // runPayments sends the manual's payments to real Kafka, first one at a time and then at full speed.
@@ -35,7 +42,7 @@ func (b *bench) runPayments() error {
 	defer c.stopKafka()
 	var all []*payer
 	for _, setup := range paymentSetups {
-		p, err := c.startPayer(setup)
+		p, err := c.startPayer(setup, variant{})
 		if err != nil {
 			return err
 		}
@@ -66,8 +73,8 @@ func (b *bench) runPayments() error {
 	return writePayments(b.out, map[string]*lines{payments: &c.got})
 }
 
-func (c *costRun) startPayer(setup string) (*payer, error) {
-	s, err := c.startSetup(setup, 6, ruleFields{id: "json:payment_id", compared: "json:amount+json:account"})
+func (c *costRun) startPayer(setup string, v variant) (*payer, error) {
+	s, err := c.startSetup(setup, paymentPartitions, ruleFields{id: "json:payment_id", compared: "json:amount+json:account"}, v)
 	if err != nil {
 		return nil, err
 	}
@@ -78,20 +85,19 @@ func (c *costRun) startPayer(setup string) (*payer, error) {
 		}))
 	}
 	client, err := kgo.NewClient(opts...)
-	return &payer{s, client}, err
+	return &payer{costSubject: s, client: client}, err
 }
 
-// payOnce measures one turn, after a warm-up. It fails unless Kafka has as many payments as were sent.
+// payOnce measures one turn, after a warm-up. The turn lasts until filling has caught up. It fails unless Kafka has each payment once.
 func (c *costRun) payOnce(row *costRow, p *payer) (costLine, error) {
 	send := p.sendMany
 	if row.rate > 0 {
 		send = func(d time.Duration) (costLine, error) { return p.sendSingly(d, time.Second/time.Duration(row.rate)) }
 	}
-	warmup := c.measure / 10
-	if p.name == manualRule {
-		warmup = readingPause // so the turn has its full share of reading
+	if _, err := send(c.measure / 20); err != nil {
+		return costLine{}, err
 	}
-	if _, err := send(warmup); err != nil {
+	if _, err := p.awaitFilling(); err != nil {
 		return costLine{}, err
 	}
 	own, store := p.proc.cpu(), p.store.cpu()
@@ -99,12 +105,12 @@ func (c *costRun) payOnce(row *costRow, p *payer) (costLine, error) {
 	if err != nil {
 		return l, err
 	}
-	l.CPU, l.StoreCPU = (p.proc.cpu() - own).Seconds(), (p.store.cpu() - store).Seconds()
-	if p.name == manualRule {
-		if err := p.awaitReading(); err != nil {
-			return l, err
-		}
+	busy, err := p.awaitFilling()
+	if err != nil {
+		return l, err
 	}
+	l.Seconds += busy.Seconds()
+	l.CPU, l.StoreCPU = (p.proc.cpu() - own).Seconds(), (p.store.cpu() - store).Seconds()
 	stored, err := c.stored(p.topic)
 	if err == nil && stored != p.next {
 		err = fmt.Errorf("the topic has %d payments, instead of %d", stored, p.next)
@@ -112,11 +118,17 @@ func (c *costRun) payOnce(row *costRow, p *payer) (costLine, error) {
 	return l, err
 }
 
-// newPayment returns a payment with a new id, for one of a thousand accounts.
-func (p *payer) newPayment() *kgo.Record {
-	p.next++
-	account := "acct-" + strconv.Itoa(p.next%1000)
-	return kgo.KeyStringRecord(account, `{"payment_id": "pay-`+strconv.Itoa(p.next)+`", "account": "`+account+`", "amount": 1250, "sent_at": "2026-01-31T12:00:00Z"}`)
+// nextPayment returns a payment for one of a thousand accounts.
+func (p *payer) nextPayment() *kgo.Record {
+	p.sent++
+	id := p.next + 1
+	if p.sent%10 < p.repeats {
+		id = 1 + p.sent%p.known
+	} else {
+		p.next++
+	}
+	account := "acct-" + strconv.Itoa(id%1000)
+	return kgo.KeyStringRecord(account, `{"payment_id": "pay-`+strconv.Itoa(id)+`", "account": "`+account+`", "amount": 1250, "sent_at": "2026-01-31T12:00:00Z"}`)
 }
 
 // sendSingly sends a payment in each interval, and waits for its acknowledgement.
@@ -125,7 +137,7 @@ func (p *payer) sendSingly(duration, interval time.Duration) (costLine, error) {
 	var took []float64
 	began := time.Now()
 	for len(took) == 0 || time.Since(began) < duration {
-		payment, sent := p.newPayment(), time.Now()
+		payment, sent := p.nextPayment(), time.Now()
 		if err := p.client.ProduceSync(context.Background(), payment).FirstErr(); err != nil {
 			return costLine{}, err
 		}
@@ -148,15 +160,15 @@ func (p *payer) sendMany(duration time.Duration) (costLine, error) {
 			failure.Store(new(err))
 		}
 	}
-	first, began := p.next, time.Now()
+	first, began := p.sent, time.Now()
 	for time.Since(began) < duration {
-		p.client.Produce(context.Background(), p.newPayment(), answered)
+		p.client.Produce(context.Background(), p.nextPayment(), answered)
 	}
 	err := p.client.Flush(context.Background())
 	if failed := failure.Load(); failed != nil {
 		err = *failed
 	}
-	return costLine{Records: p.next - first, Seconds: time.Since(began).Seconds()}, err
+	return costLine{Records: p.sent - first, Seconds: time.Since(began).Seconds()}, err
 }
 
 // giveUpAfter fails all payments after a time. A context would not end an idempotent client's retries.
@@ -177,7 +189,7 @@ func writePayments(out io.Writer, all map[string]*lines) error {
 		if setup != kafkaAlone {
 			added = fmt.Sprintf("%.2f ms", wait-alone)
 			cpu = fmt.Sprintf("%.0f µs", medianOf(single, costLine.cpuPerRecord))
-			ratio = fmt.Sprintf("%.2f (%.2f–%.2f)", middle(ratios), ratios[0], ratios[len(ratios)-1])
+			ratio = withRange(ratios)
 		}
 		fmt.Fprintf(out, "| %s | %.2f ms | %s | %.1f ms | %s | %.0f | %s |\n", setupTitle(setup), wait, added,
 			medianOf(single, func(l costLine) float64 { return l.P99 }), cpu, medianOf(manyPayments.linesOf(costs, setup), costLine.rate), ratio)

@@ -97,9 +97,15 @@ func writeConnections(out io.Writer, all map[string]*lines) error {
 func writePartitions(out io.Writer, all map[string]*lines) error {
 	l := all["partitions"]
 	fmt.Fprint(out, "| partitions in a request |"+growthHead+"|---|"+growthRule)
-	for _, n := range values(l, func(m *measurement) int { return m.Partitions }) {
-		fmt.Fprintf(out, "| %d |", n)
-		writeGrowth(out, l.table(func(m *measurement) bool { return m.Partitions == n }))
+	title := func(m *measurement) string {
+		if m.Workload == realPartitionsRow {
+			return fmt.Sprintf("%d, with real Kafka", m.Partitions)
+		}
+		return fmt.Sprint(m.Partitions)
+	}
+	for _, row := range values(l, title) {
+		fmt.Fprintf(out, "| %s |", row)
+		writeGrowth(out, l.table(func(m *measurement) bool { return title(m) == row }))
 	}
 	return nil
 }

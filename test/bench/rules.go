@@ -1,21 +1,37 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"net"
+	"os"
 	"os/exec"
 	"time"
+
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
-// startStore starts a Redis server that writes nothing to disk.
-func (b *bench) startStore() (s *subject, err error) {
-	s = &subject{}
+// startStore starts a shared store, by default a Redis. Only Kvrocks writes to disk.
+func (b *bench) startStore(engine redis.Engine) (s *subject, err error) {
+	s, engine = &subject{}, cmp.Or(engine, redis.Redis)
 	if s.addr, err = freeAddress(1); err != nil {
 		return nil, err
 	}
+	program, err := engine.Program()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp(b.dir, "store-")
+	if err != nil {
+		return nil, err
+	}
 	host, port, _ := net.SplitHostPort(s.addr)
-	if s.proc, err = run(exec.Command("redis-server", "--bind", host, "--port", port, "--dir", b.dir, "--save", ""), ""); err != nil {
-		return nil, fmt.Errorf("the shared store needs the Debian package redis-server: %w", err)
+	args := []string{"--bind", host, "--port", port, "--dir", dir}
+	if engine != redis.Kvrocks {
+		args = append(args, "--save", "")
+	}
+	if s.proc, err = run(exec.Command(program, args...), ""); err != nil {
+		return nil, err
 	}
 	b.programs = append(b.programs, s.proc)
 	for range 500 {
@@ -24,7 +40,7 @@ func (b *bench) startStore() (s *subject, err error) {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	return nil, fmt.Errorf("redis-server does not answer%s", s.proc.said())
+	return nil, fmt.Errorf("%s does not answer%s", engine, s.proc.said())
 }
 
 // oncegateWith returns a subject that is an Oncegate with these settings.

@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"time"
+
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // These setups, and noRule, inMemory and inStore, are the ways from a client to real Kafka.
@@ -29,9 +31,15 @@ func setupTitle(setup string) string {
 // ruleFields says where the messages of a load have their id, and what compare= names.
 type ruleFields struct{ id, compared string }
 
+// variant is what a setup runs. Its zero value is this tree, with the machine's Redis.
+type variant struct {
+	isOld  bool // the Oncegate of -revision
+	engine redis.Engine
+}
+
 // startSetup starts a setup with a new topic. Its rule rejects a message without an id, so it can't be
 // fast by finding nothing.
-func (c *costRun) startSetup(setup string, partitions int32, fields ruleFields) (*costSubject, error) {
+func (c *costRun) startSetup(setup string, partitions int32, fields ruleFields, v variant) (*costSubject, error) {
 	if err := c.startKafka(); err != nil {
 		return nil, err
 	}
@@ -49,11 +57,11 @@ func (c *costRun) startSetup(setup string, partitions int32, fields ruleFields) 
 		settings = append(settings, "IDEMPOTENCY_REBUILD=on")
 	}
 	if setup == inStore || setup == manualRule {
-		store, err := c.startStore()
+		store, err := c.startStore(v.engine)
 		if err != nil {
 			return nil, err
 		}
-		s.store = store.proc
+		s.store, s.storeAddr = store.proc, store.addr
 		settings = append(settings, "IDEMPOTENCY_STORE=redis://"+store.addr)
 	}
 	switch setup {
@@ -64,22 +72,7 @@ func (c *costRun) startSetup(setup string, partitions int32, fields ruleFields) 
 	case noRule:
 		s.subject = oncegateWith(setup)
 	default:
-		s.subject = oncegateWith(setup, settings...)
+		s.subject = c.oncegateOf(v.isOld, setup, settings...)
 	}
 	return s, c.startSubjects([]*subject{s.subject}, c.cluster.Bootstrap()[0])
-}
-
-// awaitReading returns when the subject has read its topic's last messages. Otherwise that work would
-// slow down the next subject.
-func (s *costSubject) awaitReading() error {
-	const step = 250 * time.Millisecond
-	time.Sleep(readingPause)
-	for range time.Minute / step {
-		before := s.proc.cpu()
-		time.Sleep(step)
-		if s.proc.cpu()-before < step/50 {
-			return nil
-		}
-	}
-	return fmt.Errorf("it is still busy a minute after its load")
 }

@@ -39,7 +39,7 @@ func (b *bench) runSizing() error {
 
 func (c *costRun) measureService(row service) error {
 	defer c.stopAll()
-	s, err := c.startSetup(row.setup, int32(c.conns), ruleFields{id: "json:metadata.id", compared: "json:total+json:customer.id"})
+	s, err := c.startSetup(row.setup, int32(c.conns), ruleFields{id: "json:metadata.id", compared: "json:total+json:customer.id"}, variant{})
 	if err != nil {
 		return err
 	}

@@ -62,7 +62,12 @@ func (t *table) ratio(i, base int, of figure) string {
 	if len(all) == 0 || all[len(all)-1] == 0 {
 		return "–"
 	}
-	return fmt.Sprintf("%.2f (%.2f–%.2f)", middle(all), all[0], all[len(all)-1])
+	return withRange(all)
+}
+
+// withRange returns the median of some ratios, with the lowest and the highest.
+func withRange(ratios []float64) string {
+	return fmt.Sprintf("%.2f (%.2f–%.2f)", middle(ratios), slices.Min(ratios), slices.Max(ratios))
 }
 
 // print writes a line for each subject.

@@ -28,7 +28,40 @@ func (b *bench) runPartitions() error {
 			return err
 		}
 	}
-	return nil
+	b.stopAll()
+	return b.runRealPartitions(most)
+}
+
+// realPartitionsRow is the workload of runRealPartitions in the results.
+const realPartitionsRow = "partitions, real Kafka"
+
+// runRealPartitions measures one number of partitions with a broker that stores the batches.
+func (b *bench) runRealPartitions(n int) error {
+	c := &costRun{bench: b}
+	defer c.stopKafka()
+	if err := c.startKafka(); err != nil {
+		return err
+	}
+	l := b.base()
+	l.Topic, l.Partitions = "wide", n
+	if err := c.createTopic(l.Topic, int32(b.conns*n)); err != nil {
+		return err
+	}
+	subjects, err := choose(allSubjects(), "frame,track,stamp")
+	if err != nil {
+		return err
+	}
+	if err := b.startSubjects(subjects, c.cluster.Bootstrap()[0]); err != nil {
+		return err
+	}
+	// Java compiles the broker's code, and each Oncegate asks about each partition, before the first batch that counts.
+	l.Warmup = 2 * time.Second
+	t, err := b.interleave(realPartitionsRow, l)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(b.out, "\n%d partitions in a request, batches of 1 KiB, real Kafka\n", n)
+	return t.print(b.out)
 }
 
 // runSharing varies the number of one client's connections that write to the same 64 partitions.
