@@ -2,7 +2,6 @@ package compat
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -30,7 +29,7 @@ func TestPodsOfTwoReleasesRace(t *testing.T) {
 	k, was, is := newKafka(t), released(t, firstWithDecisions), current(t)
 	var clients []*kgo.Client
 	for _, of := range []tree{was, is, was, is} {
-		pod := k.gate(t, of, slices.Concat(rules, []string{"IDEMPOTENCY_STORE=redis://" + store, "STATE_DIR="})...)
+		pod := k.gate(t, of, "IDEMPOTENCY_KEYS=by-header header:id enforce", "IDEMPOTENCY_STORE=redis://"+store)
 		client, err := kgo.NewClient(kgo.SeedBrokers(pod.Bootstrap()), kgo.ManualFlushing())
 		must(t, err)
 		t.Cleanup(client.Close)
