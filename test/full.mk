@@ -119,7 +119,7 @@ recipes: tools ## the recipes of docs/recipes.md: kills Debezium, rsyslog, Sprin
 bench: ## all measurements of docs/dev/measurements.md, half an hour; updates its tables (BENCH: names of workloads, then flags)
 	$(GO) run ./test/bench all $(BENCH)
 
-bench-filling: ## what IDEMPOTENCY_REBUILD costs with a shared store, 9 minutes
+bench-filling: ## what IDEMPOTENCY_REBUILD costs with a shared store, 6 minutes
 	$(TEST) -timeout 30m -run '^$$' -bench Filling -benchtime 1x ./test/stores -full
 
 bench-repeats: ## what the sample of repeats costs, beside the binary REFERENCE; 2 minutes

@@ -19,7 +19,6 @@ import (
 func BenchmarkFilling(b *testing.B) {
 	k := startKafka(b)
 	b.Run("payment", func(b *testing.B) { benchPayment(b, k) })
-	b.Run("full-speed", func(b *testing.B) { benchFullSpeed(b, k) })
 	b.Run("first-reading", func(b *testing.B) { benchFirstReading(b, k) })
 	b.Run("thirty-pods", func(b *testing.B) { benchPods(b, k) })
 }
@@ -129,20 +128,6 @@ func benchPayment(b *testing.B, k *kafka.Cluster) {
 	b.ReportMetric(1000*quantile(waits[0], 0.5), "off-median-ms")
 	b.ReportMetric(quantile(waits[1], 0.5)/quantile(waits[0], 0.5), "median-on/off")
 	b.ReportMetric(quantile(waits[1], 0.99)/quantile(waits[0], 0.99), "p99-on/off")
-}
-
-// A turn is long enough for several rounds of reading.
-func benchFullSpeed(b *testing.B, k *kafka.Cluster) {
-	off, on := newSide(b, k, "speed-off").start(b, k, "off"), newSide(b, k, "speed-on").start(b, k, "on")
-	on.awaitRead(b)
-	var ratios []float64
-	for range 3 {
-		ratios = append(ratios, off.send(b, 1_500_000)/on.send(b, 1_500_000))
-		on.awaitRead(b)
-	}
-	b.ReportMetric(quantile(ratios, 0.5), "throughput-on/off")
-	off.reportWork(b, "off")
-	on.reportWork(b, "on")
 }
 
 // The large topic is read between two small ones.
