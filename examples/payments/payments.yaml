@@ -34,7 +34,7 @@ spec:
             --appendonly, "yes", --save, "", --maxmemory, 640mb, --maxmemory-policy, noeviction,
             --user, default, "off",
             --user, oncegate, "on", ">$(PASSWORD)", "~oncegate:*", +get, +set, +del, +eval, +info,
-            +mget, +msetex] # optional: these two save half of its work
+            +mget, +msetex] # these two save half of its work; remove +msetex for Redis 7
           env:
             - name: PASSWORD
               valueFrom: {secretKeyRef: {name: oncegate, key: IDEMPOTENCY_STORE_PASSWORD}}

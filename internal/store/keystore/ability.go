@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -30,7 +31,8 @@ type abilities struct {
 
 	trials      atomic.Uint64
 	hasAnswered atomic.Bool   // a trial, at any time
-	hangsUp     atomic.Bool   // the service closes a connection when it gets a command that it does not know
+	hangUps     atomic.Int32  // trials that broke their connection before that. Some proxies do so for a command that they don't know
+	isInDoubt   atomic.Bool   // a trial has failed only because the store took no writes just then
 	setbacks    atomic.Uint64 // how often a connection was found that can't claim groups
 
 	mu      sync.Mutex
@@ -63,6 +65,12 @@ func (a *abilities) ofAll() (can ability, isKnown bool) {
 	return a.least, true
 }
 
+// hasMSETEX reports whether ids may be written with that command.
+func (a *abilities) hasMSETEX() bool {
+	can, _ := a.ofAll()
+	return can >= settlesGroups
+}
+
 // forClaim returns the first word of the commands that claim groups, or nil if some connection can't do that.
 func (a *abilities) forClaim() *guardedWord {
 	word := &guardedWord{a, a.setbacks.Load()}
@@ -93,25 +101,38 @@ func (w *guardedWord) MarshalBinary() ([]byte, error) {
 func (s *backend) tryGroups(ctx context.Context, conn *redis.Conn, info map[string]string) error {
 	a := &s.abilities
 	least, isKnown := a.ofAll()
+	hangsUp := !a.hasAnswered.Load() && a.hangUps.Load() >= 2
 	// A cluster refuses a command with several hash slots, and a replica any write.
-	if isKnown && least == noGroups || a.hangsUp.Load() || info["cluster_enabled"] == "1" || info["role"] == "slave" {
+	if isKnown && least == noGroups || hangsUp || info["cluster_enabled"] == "1" || info["role"] == "slave" {
 		a.note(noGroups)
 		return nil
 	}
 	can, err := trial(ctx, conn, fmt.Sprintf("%strial:%s:%d:", prefix, s.process, a.trials.Add(1)))
-	if err == nil {
-		a.hasAnswered.Store(true)
-		a.note(can)
-	} else if !a.hasAnswered.Load() && !isTimeout(err) && ctx.Err() == nil {
-		a.hangsUp.Store(true)
+	if err != nil && !isAnswer(err) {
+		if !isTimeout(err) && ctx.Err() == nil {
+			a.hangUps.Add(1)
+		}
+		return err
 	}
-	return err
+	a.hasAnswered.Store(true)
+	a.note(can)
+	if err != nil && !isFinal(err) && !strings.HasPrefix(err.Error(), "ERR") { // such as OOM
+		a.isInDoubt.Store(true)
+	}
+	return nil
+}
+
+// retryGroups is called when the store takes writes. If it did not during a trial, new connections are made, and tried.
+func (s *backend) retryGroups() {
+	if s.abilities.isInDoubt.Swap(false) {
+		s.dropConnections()
+	}
 }
 
 // trialSize is so large that the names of a trial never lie on one shard by chance.
 const trialSize = 32
 
-// trial tries MSETEX with names of its own, and removes them again. Its error is one of the connection.
+// trial tries MSETEX with names of its own, and removes them again. Its error is one of the connection, or else the first refusal.
 func trial(ctx context.Context, conn *redis.Conn, stem string) (ability, error) {
 	names, values := make([]string, trialSize), slices.Repeat([]string{"1"}, trialSize)
 	for i := range names {
@@ -127,7 +148,7 @@ func trial(ctx context.Context, conn *redis.Conn, stem string) (ability, error) 
 
 	pipe := conn.Pipeline()
 	pipe.BatchProcess(ctx, take, claim, afterClaim, settle, afterSettle)
-	cmds, _ := pipe.Exec(ctx)
+	cmds, refusal := pipe.Exec(ctx)
 	for _, cmd := range cmds {
 		if err := cmd.Err(); err != nil && !isAnswer(err) {
 			return noGroups, err
@@ -135,9 +156,9 @@ func trial(ctx context.Context, conn *redis.Conn, stem string) (ability, error) 
 	}
 	switch {
 	case settle.Val() != "1" || afterSettle.Val() != trialSize: // or it has put all names on one shard
-		return noGroups, nil
+		return noGroups, refusal
 	case take.Err() != nil || claim.Val() != "0" || afterClaim.Val() != 1:
-		return settlesGroups, nil
+		return settlesGroups, refusal
 	}
 	return claimsGroups, nil
 }

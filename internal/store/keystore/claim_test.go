@@ -1,6 +1,10 @@
 package keystore
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/oncegate/oncegate/test/kit/redis"
+)
 
 // A key comes twice in a batch. It is claimed once, since two answers could differ. The model
 // check of dedup/keys shows how that loses a record.

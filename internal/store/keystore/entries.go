@@ -1,6 +1,7 @@
 package keystore
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -25,10 +26,13 @@ func (s *backend) readEntries(ctx context.Context, to pipeliner, names []string)
 		for _, cmd := range cmds {
 			entries = append(entries, cmd.(*group).Cmder.(*redis.StringSliceCmd).Val()...)
 		}
-		if len(entries) == len(names) || err != nil && !isReply(err) {
-			return entries, err
+		if len(entries) == len(names) || ctx.Err() != nil {
+			return entries, cmp.Or(err, ctx.Err())
 		}
-		s.refusesMGET.Store(generation + 1)
+		s.refusesMGET.Store(generation + 1) // also if it hangs up. If that was an outage, the generation ends
+		if err != nil && !isReply(err) {
+			return nil, err
+		}
 		entries = entries[:0]
 	}
 	cmds, err := s.exec(ctx, to, func(pipe redis.Pipeliner) {

@@ -100,7 +100,7 @@ func (x *index) addTo(ctx context.Context, m master, c *refill.Chunk, sh *share,
 	}
 	mark.Offset = max(mark.Offset, c.To)
 	mark.Lack = mark.Lack.After(c, c.From < mark.FirstEnd)
-	move := []any{"eval", swap, 1, name, was.Val(), formatBookmark(mark), x.bookmarkTTL(), ""}
+	move := []any{"eval", x.swapLikeIDs(), 1, name, was.Val(), formatBookmark(mark), x.bookmarkTTL(), ""}
 	found, err := x.execAll(ctx, conn, append(x.entering(m, roster, mark, c, sh), move))
 	if err == nil && found[len(found)-1] != was.Val() {
 		return filling.ErrMoved

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -55,6 +56,29 @@ func setAll(ctx context.Context, msetex any, names, values []string, options ...
 		args = append(args, &names[i], &values[i]) // a pointer becomes an argument without an allocation
 	}
 	return redis.NewStatusCmd(ctx, append(args, options...)...)
+}
+
+// A replica of an older version skips each MSETEX without an error, and stays in sync. So what vouches for the ids is written
+// with the same command as they are: the heartbeat, and a bookmark's moves. If such a replica takes over, it lacks these, too.
+// The loss is then noticed, and the ids are read from the topic.
+
+// setLikeIDs adds the command that sets a number. If MSETEX is refused, the caller must drop the connections.
+func (s *backend) setLikeIDs(ctx context.Context, pipe redis.Pipeliner, name string, value int64, lifetime time.Duration) redis.Cmder {
+	if !s.abilities.hasMSETEX() {
+		return pipe.Set(ctx, name, value, lifetime)
+	}
+	return pipe.Do(ctx, "msetex", 1, name, value, "PX", lifetime.Milliseconds())
+}
+
+// swapLikeIDs returns the script swap, or one that does the same with MSETEX.
+func (s *backend) swapLikeIDs() string {
+	if !s.abilities.hasMSETEX() {
+		return swap
+	}
+	return `local was = redis.call('GET', KEYS[1]) or ARGV[4]
+if was == ARGV[1] and redis.pcall('MSETEX', 1, KEYS[1], ARGV[2], 'PX', ARGV[3]) ~= 1 then
+redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
+return was`
 }
 
 // withNames returns the words of a command whose arguments are some names.

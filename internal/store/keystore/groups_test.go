@@ -295,3 +295,40 @@ func TestAClaimThatFailsInItsSecondRoundTripIsWithdrawn(t *testing.T) {
 	first, last := nameOf(b.Records[0].Key), nameOf(repeat.Records[0].Key)
 	expect(t, "entries", []string{store.Do(t, "exists", first), store.Do(t, "exists", last)}, "0", "1")
 }
+
+func TestGroupsComeBackAfterATrialThatWasHindered(t *testing.T) {
+	t.Parallel()
+	for name, hinder := range map[string][]string{
+		"a full store":        {"eval", "return redis.error_reply('OOM command not allowed')", "0"},
+		"a broken connection": nil,
+	} {
+		if hinder != nil && redis.Chosen() == redis.Kvrocks { // it puts ERR before a script's error
+			continue
+		}
+		store := startService(t)
+		var hasHindered atomic.Bool
+		store.behave(func(_ int, command []string) []string {
+			if command[0] == "msetex" && slices.Contains(command, "PX") && !slices.Contains(command, "NX") && !hasHindered.Swap(true) {
+				return hinder
+			}
+			return withMSETEX(command)
+		})
+		s := byHand(t, nil, store.addr)
+		s.awaitUp(t)
+		s.keep(t, 1, "ab", 10)
+		expect(t, name, store.commandsFor(), "msetex 2 nx", "msetex 2")
+	}
+}
+
+// The heartbeat is written with MSETEX, too.
+func TestTheStoreStaysUpWithoutTheRightToMSETEX(t *testing.T) {
+	t.Parallel()
+	store := startService(t)
+	s := byHand(t, nil, store.addr)
+	store.refuse("msetex")
+	s.checkHealth(t.Context())
+	s.checkHealth(t.Context())
+	if s.expectNoWarning(t); s.Stats().Losses > 0 {
+		t.Errorf("%+v", s.Stats())
+	}
+}

@@ -164,7 +164,7 @@ func (s *backend) appendUpdate(ctx context.Context, pipe redis.Pipeliner, sets *
 
 // appendSets adds the commands that set the values of an update, whatever the old ones are.
 func (s *backend) appendSets(ctx context.Context, pipe redis.Pipeliner, sets *setList, u *update, lifetime any) {
-	if can, _ := s.abilities.ofAll(); can < settlesGroups || len(u.names) == 1 {
+	if !s.abilities.hasMSETEX() || len(u.names) == 1 {
 		for i, name := range u.names {
 			pipe.Process(ctx, sets.set(name, &u.values[i], "px", lifetime))
 		}

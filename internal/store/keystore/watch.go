@@ -86,6 +86,7 @@ func (s *backend) checkHealth(ctx context.Context) {
 	case err != nil:
 		s.noteDown(err)
 	default:
+		s.retryGroups()
 		s.ping(ctx)
 	}
 }
@@ -247,7 +248,7 @@ func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) (incarnation str
 	}
 	pipe := sh.conn.Pipeline()
 	was := pipe.Get(ctx, sh.heartbeat)
-	set := pipe.Set(ctx, sh.heartbeat, sh.count+1, heartbeatTTL)
+	set := s.setLikeIDs(ctx, pipe, sh.heartbeat, sh.count+1, heartbeatTTL)
 	info := pipe.Info(ctx, "replication")
 	memory := pipe.Info(ctx, "memory")
 	_, err = pipe.Exec(ctx)
