@@ -83,6 +83,8 @@ func TestFailoversWithFilling(t *testing.T) {
 		t.Run("rebuild="+rebuild, func(t *testing.T) {
 			topic, s := "failovers-"+rebuild, startSentinel(t)
 			k.CreateTopic(t, topic, partitions, nil)
+			// A Sentinel promotes no replica that was cut off for ten times this long. On a busy machine, a round takes that.
+			s.sentinel.Do(t, "sentinel", "set", "main", "down-after-milliseconds", 2000)
 			var r race
 			var pods []*gate.Gate
 			var sending sync.WaitGroup
@@ -92,6 +94,7 @@ func TestFailoversWithFilling(t *testing.T) {
 			for n := range 3 {
 				pods = append(pods, startPod(t, k, topic, s.url, rebuild))
 				c := newClient(t, pods[n].Bootstrap())
+				context.AfterFunc(ctx, c.Close) // an idempotent client ignores a context that ends
 				sending.Go(func() { r.produce(ctx, n, c, topic) })
 			}
 			inFlight, sent := make(map[int64]bool), int64(0)
