@@ -306,8 +306,8 @@ func (s *backend) noteLoss(sh *shard) {
 // removeHeartbeats removes the heartbeats and the checkpoints, and closes the connections. It does not wait for a store that is down.
 func (s *backend) removeHeartbeats(ctx context.Context) {
 	for _, sh := range s.shards {
-		if sh.conn != nil && s.down.Load() == nil {
-			pipe := sh.conn.Pipeline()
+		if s.down.Load() == nil {
+			pipe := sh.master.Pipeline() // the shutdown may have interrupted a check, which closes sh.conn
 			pipe.Del(ctx, sh.heartbeat)
 			pipe.Del(ctx, sh.nameOfCheckpoint())
 			pipe.Exec(ctx) // if that fails, they expire

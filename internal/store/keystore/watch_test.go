@@ -236,3 +236,14 @@ func TestIDsOfARaceAreRestored(t *testing.T) {
 	s.checkHealth(t.Context())
 	expect(t, "at another Oncegate", open(t, nil, server.Addr).claim(t, 2, "abc"), "@0", "@1", "mine")
 }
+
+// A shutdown that interrupts a check leaves the shard without its connection.
+func TestHeartbeatIsRemovedAfterAnInterruptedCheck(t *testing.T) {
+	t.Parallel()
+	store := redis.Start(t)
+	s := byHand(t, nil, store.Addr)
+	before := store.Do(t, "exists", s.single.heartbeat)
+	s.single.disconnect()
+	s.removeHeartbeats(t.Context())
+	expect(t, "before and after", []string{before, store.Do(t, "exists", s.single.heartbeat)}, "1", "0")
+}
