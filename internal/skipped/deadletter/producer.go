@@ -58,8 +58,8 @@ var errSilent = errors.New("the topic's leader does not answer")
 //     deadline, letters fail behind a slow broker, their clients send the repeats again, and the queue only grows.
 //   - The letters of a client that has gone are dropped, and all others stay. When franz-go cancels a record, it fails all
 //     that wait for the same partition.
-//   - After a second of silence, it asks other brokers who leads, and leaves a former leader that hangs. So a client's write
-//     need not wait for a request's timeout; see followLeaders.
+//   - After a second of silence, Producer asks other brokers who leads, and leaves a former leader that hangs. So a client's
+//     write need not wait for a request's timeout; see followLeaders.
 type Producer struct {
 	// OnThrottle may be set before the first Send. It is told for how long a quota holds back the next request.
 	OnThrottle func(time.Duration)

@@ -101,6 +101,7 @@ func (w *guardedWord) MarshalBinary() ([]byte, error) {
 func (s *backend) tryGroups(ctx context.Context, conn *redis.Conn, info map[string]string) error {
 	a := &s.abilities
 	least, isKnown := a.ofAll()
+	// One broken connection is no sign: a restart of the store causes that, too.
 	hangsUp := !a.hasAnswered.Load() && a.hangUps.Load() >= 2
 	// A cluster refuses a command with several hash slots, and a replica any write.
 	if isKnown && least == noGroups || hangsUp || info["cluster_enabled"] == "1" || info["role"] == "slave" {

@@ -27,11 +27,12 @@ func (k *Keys) Submit(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) 
 	return k.submit(kb, kb.Table.LookUp(kb.Records), mayBeForgotten)
 }
 
-// SubmitIfCompared decides on a batch, but only if each of its known ids can be compared with its original. That tells
-// repeats from conflicts. It sets kb.Verdict as Submit gives it, and returns nil.
+// SubmitIfCompared decides on a batch, unless originals must first be read to tell its repeats from conflicts.
+// It sets kb.Verdict as Submit gives it, and returns nil.
 //
 // An id that was stored under another compare= lacks the digests for that comparison. Then nothing is decided, and the
 // result lists the originals to read from Kafka. The caller passes them to Batch.NoteOriginals, and calls again.
+// Each original is asked for only once, whether or not it is found.
 //
 // The check and the decision share one lock, since a batch under an earlier rule may store such an id at any time.
 func (k *Keys) SubmitIfCompared(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) (missing []originals.Original) {
