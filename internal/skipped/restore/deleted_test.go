@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"math"
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/audit"
@@ -29,11 +28,9 @@ func TestOnlyRetentionAndCompactionDeleteAnOriginal(t *testing.T) {
 		chooser := job.newChooser()
 		letter := message{ruleIDs: [][2]uint64{{1}}, at: place{0, c.offset}, timestamp: c.sentAt}
 		chooser.expect(letter)
-		chooser.stored(message{at: place{0, c.logStart}, timestamp: oldest})
-		chooser.originals.reachesBack(0, oldest)
-		if c.logStart == 0 {
-			chooser.originals.reachesBack(0, math.MinInt64)
-		}
+		first := message{at: place{0, c.logStart}, timestamp: oldest}
+		chooser.stored(first)
+		chooser.originals.noteRead(job.Topic.Ranges, wholeTopic, firstMessages{0: first})
 		if got := job.deletionOf(chooser, &Letter{Letter: deadletter.Letter{FirstOffset: c.offset}}, letter); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}

@@ -1,6 +1,10 @@
 package restore
 
-import "math"
+import (
+	"math"
+
+	"github.com/oncegate/oncegate/internal/audit"
+)
 
 // A letter is a conflict if it differs from its original, which is the message because of which it was skipped. Kafka may have
 // deleted the original, while a conflict that an earlier run has put back still has its id. Beside that one, each true repeat
@@ -11,7 +15,7 @@ import "math"
 type originals struct {
 	compacted bool
 	window    int64            // of the rule, in milliseconds
-	oldest    map[int32]int64  // see reachesBack; the lowest number if the partition has lost none
+	oldest    map[int32]int64  // all later messages of a partition were read; the lowest number if it has lost none
 	letters   map[sending]bool // a message that is among these may have been put back, so it is no original
 	earliest  map[origin]int64 // the lowest timestamp of the other messages; only for letters that name no offset
 }
@@ -34,8 +38,29 @@ func newOriginals(compacted bool, window int64) *originals {
 	return o
 }
 
-// reachesBack records that all messages of a partition were read that are later than a time.
-func (o *originals) reachesBack(partition int32, time int64) { o.oldest[partition] = time }
+// firstMessages has each partition's message with the lowest offset that was read.
+type firstMessages map[int32]message
+
+func (f firstMessages) see(at place, timestamp int64) {
+	if first, isKnown := f[at.partition]; !isKnown || at.offset < first.at.offset {
+		f[at.partition] = message{at: at, timestamp: timestamp}
+	}
+}
+
+// noteRead records how far back each partition is known. The ranges were read, and have all messages since the time from.
+func (o *originals) noteRead(ranges []audit.Range, from int64, firsts firstMessages) {
+	for _, r := range ranges {
+		first, hasMessages := firsts[r.Partition]
+		switch {
+		case r.Start > r.LogStart: // it has lost nothing since then, but is not known to be whole
+			o.oldest[r.Partition] = from - 1
+		case r.LogStart == 0:
+			o.oldest[r.Partition] = math.MinInt64
+		case hasMessages:
+			o.oldest[r.Partition] = first.timestamp
+		}
+	}
+}
 
 // expect registers a letter, also one that is too early to be selected.
 func (o *originals) expect(letter message) {

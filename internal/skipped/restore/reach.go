@@ -53,7 +53,7 @@ func (j *Job) readTopic(ctx context.Context, c *chooser) error {
 	for i, r := range j.reach.Ranges {
 		j.reach.Ranges[i].Start = r.End
 	}
-	firsts := make(map[int32]message) // the first that was read, by partition
+	firsts := make(firstMessages)
 	from := j.firstFrom(c)
 	for {
 		part, err := j.partFrom(ctx, from)
@@ -62,9 +62,7 @@ func (j *Job) readTopic(ctx context.Context, c *chooser) error {
 		}
 		isUndated := false
 		err = j.eachStored(ctx, part.Before(j.reach), c, j.study, func(e *audit.Entry) {
-			if first, isKnown := firsts[e.Partition]; !isKnown || e.Offset < first.at.offset {
-				firsts[e.Partition] = message{at: place{e.Partition, e.Offset}, timestamp: e.Timestamp}
-			}
+			firsts.see(place{e.Partition, e.Offset}, e.Timestamp)
 			isUndated = isUndated || e.Timestamp < 0
 		})
 		if err != nil {
@@ -80,17 +78,7 @@ func (j *Job) readTopic(ctx context.Context, c *chooser) error {
 		}
 		from = next
 	}
-	for _, r := range j.reach.Ranges {
-		first, hasMessages := firsts[r.Partition]
-		switch {
-		case r.Start > r.LogStart: // it has lost nothing since then, but is not known to be whole
-			c.originals.reachesBack(r.Partition, from-1)
-		case r.LogStart == 0:
-			c.originals.reachesBack(r.Partition, math.MinInt64)
-		case hasMessages:
-			c.originals.reachesBack(r.Partition, first.timestamp)
-		}
-	}
+	c.originals.noteRead(j.reach.Ranges, from, firsts)
 	return nil
 }
 

@@ -37,7 +37,8 @@ func TestRacingProducersKeepLastValues_Slow(t *testing.T) {
 		c := raceCase{place: place, idempotent: true, tombstones: true, producers: 2}
 		t.Run(place, c.run)
 	}
-	t.Run("without READ", raceCase{place: "shared", tombstones: true, lacksRead: true, producers: 3}.run)
+	t.Run("without READ", raceCase{place: "shared", lacksRead: true, producers: 3}.run)
+	t.Run("tombstones without READ", raceCase{place: "shared", tombstones: true, lacksRead: true, producers: 3}.run)
 	t.Run("with errors", raceCase{place: "memory", tombstones: true, doubts: true, producers: 2}.run)
 }
 
