@@ -33,6 +33,12 @@ func TestPublishFailsEarly(t *testing.T) {
 		{"trap 'rm stray' EXIT; touch stray; " + publish, "not committed:\n?? stray"},
 		{"trap 'git tag -d v99.0-rc' EXIT; git tag v99.0-rc; " + publish, "the tag v99.0-rc is no version"},
 		{"trap 'git tag -d v99.0.0' EXIT; git tag v99.0.0; " + publish, `no section "## 99.0.0"`},
+		{"trap 'git tag -d v99.0.0-rc.01' EXIT; git tag v99.0.0-rc.01; " + publish, "the tag v99.0.0-rc.01 is no version"},
+		{publish + " VERSION=2.0.0", "this commit's version is " + p.version},
+		// The highest tag counts, and a release is higher than its candidates.
+		{"trap 'git tag -d $(git tag -l v99.*)' EXIT; git tag v99.0.0-rc.9; git tag v99.0.0-rc.10; " + publish + " VERSION=2.0.0", "version is 99.0.0-rc.10"},
+		{"trap 'git tag -d $(git tag -l v99.*)' EXIT; git tag -am rc v99.0.0-rc.1; git tag v99.0.0; " + publish, `no section "## 99.0.0"`},
+		{`tar() { echo bsdtar; }; export -f tar; packaging/release.sh publish`, "GNU's tar"},
 	} {
 		p.expectEarlyFailure(t, c[0], c[1])
 	}
@@ -75,6 +81,18 @@ func TestPublishAndInstall(t *testing.T) {
 	p.expectImage(t, install, image)
 	p.expectFailure(t, "export DOCKER_CONFIG="+registry.Login(t, p.host, "")+"; "+p.render(t, install), "credential")
 
+	t.Run("as a dependency of another chart", func(t *testing.T) {
+		parent := t.TempDir()
+		p.must(t, fmt.Sprintf(`cd %s
+			echo '{apiVersion: v2, name: parent, version: 1.0.0,
+				dependencies: [{name: oncegate, alias: gate, version: "*", repository: "oci://%s"}]}' >Chart.yaml
+			%s dependency update`, parent, team, p.helm))
+		values := " --set 'gate.upstream.brokers={kafka:9092}'"
+		if text := p.must(t, p.render(t, "helm install parent "+parent+values)); !strings.Contains(text, image) {
+			t.Errorf("it lacks the image %s:\n%s", image, text)
+		}
+	})
+
 	t.Run("the user's own values", func(t *testing.T) {
 		digest := "sha256:" + strings.Repeat("1", 64)
 		for values, want := range map[string]string{
@@ -97,6 +115,8 @@ func TestPublishAndInstall(t *testing.T) {
 		p.expectFailure(t, push(team, p.version, "other"), "oncegate-image:"+p.version+" exists with other content: its digest")
 		p.expectFailure(t, "trap 'git -C "+p.clone+" checkout charts' EXIT; echo >>charts/oncegate/values.yaml; "+first, "oncegate:"+p.version+" exists with other content: its digest")
 		p.expectEarlyFailure(t, publish+" PLATFORMS=linux/amd64", "it was built with PLATFORMS=linux/amd64,linux/arm64")
+		otherName := "DOCKER_CONFIG=" + registry.Login(t, p.plainHost, registry.Password) + " make publish REGISTRY=" + p.plainHost + "/team"
+		p.expectEarlyFailure(t, otherName, "it names the image "+team+"/oncegate-image")
 		p.must(t, `GIT_COMMITTER_DATE="@$(($(git log -1 --format=%ct) + 1)) +0000" git -c commit.gpgSign=false commit -q --allow-empty -m Later`)
 		p.expectEarlyFailure(t, publish, "exists with other content: it is from the commit")
 		if n := p.written.Load() - before; n > 0 {
@@ -111,6 +131,11 @@ func TestPublishAndInstall(t *testing.T) {
 	t.Run("Helm takes the newest release, or else the newest commit", func(t *testing.T) {
 		p.must(t, push(team, "1.2.3-rc.1+b7", "candidate"))
 		p.expectImage(t, install, p.published(t, "1.2.3-rc.1_b7"))
+		if text := p.must(t, p.render(t, install)); !strings.Contains(text, `app.kubernetes.io/version: "1.2.3-rc.1_b7"`) {
+			t.Errorf("a label can't have a +:\n%s", text)
+		}
+		p.must(t, push(team, "1.2.3-rc.2", "the same commit, built again"))
+		p.expectImage(t, install, p.published(t, "1.2.3-rc.2"))
 		p.must(t, push(team, "0.1.0", "release"))
 		p.expectImage(t, install, p.published(t, "0.1.0"))
 		p.expectImage(t, printed, image)
@@ -169,8 +194,10 @@ func TestPublish_Long(t *testing.T) {
 		t.Errorf("the image is for %q", architectures)
 	}
 
+	// Only the commit counts: no file that git ignores, and no tag of an earlier commit.
 	before := p.written.Load()
-	p.must(t, publish)
+	p.must(t, "echo '*.secret' >>.git/info/exclude; echo password >charts/oncegate/mine.secret; git tag v1.0.0 HEAD~1")
+	p.must(t, "GOFLAGS=-buildvcs=auto "+publish)
 	if n := p.written.Load() - before; n > 0 {
 		t.Errorf("the second run has written %d manifests", n)
 	}

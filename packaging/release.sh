@@ -5,12 +5,15 @@
 # With the argument "packages", it ends after the first part. With "publish", it also pushes the
 # image and the chart to REGISTRY, and first checks that it will be able to.
 #
-# The version is the tag of the commit that is checked out. Without a tag, it is the chart's.
+# The version is the highest tag of the commit that is checked out. Without a tag, it is the chart's.
 # PLATFORMS limits the platforms, as in PLATFORMS=linux/amd64.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 fail() { echo "FAILED: $*" >&2; exit 1; }
+if [ "${BASH_VERSINFO[0]}" -lt 4 ] || [[ $(tar --version) != *GNU* ]] || ! { sed --version && cp --version; } >/dev/null 2>&1; then
+  fail "a release needs bash 4 or newer, and GNU's tar, sed and coreutils. Build it on Linux, or put them first in your PATH"
+fi
 known="linux/amd64 linux/arm64 darwin/amd64 darwin/arm64"
 read -ra platforms <<<"$(tr ', ' '\n' <<<"${PLATFORMS:-$known}" | sort -u | xargs)"
 for platform in "${platforms[@]:-none}"; do
@@ -23,7 +26,10 @@ if [ "${1:-}" = publish ]; then
 fi
 changes=$(git status --porcelain) || fail "a release needs a clone, since it names its commit"
 [ -z "$changes" ] || fail "some changes are not committed:"$'\n'"$changes"
-if tag=$(git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null); then
+asked=${VERSION:-}
+# With this suffix, v1.2.3 is higher than v1.2.3-rc.1.
+tag=$(git -c versionsort.suffix=- tag --list --no-column --points-at HEAD --sort=version:refname 'v[0-9]*' | tail -n 1)
+if [ -n "$tag" ]; then
   VERSION=${tag#v}
 else
   VERSION=$(sed -n 's/^version: //p' charts/oncegate/Chart.yaml)
@@ -34,7 +40,8 @@ if [[ ${VERSION%%+*} = *-* ]]; then # a prerelease needs no section of its own
   notes=$(packaging/notes.sh "$VERSION" 2>/dev/null || packaging/notes.sh Unreleased 2>/dev/null) ||
     notes="The changelog has no changes since the last release."
 else
-  notes=$(packaging/notes.sh "$VERSION")
+  notes=$(packaging/notes.sh "$VERSION") ||
+    fail "only a version such as $VERSION-rc.1 needs no section there. To use that: git tag -d $tag && git tag $tag-rc.1"
 fi
 commit=$(git rev-parse HEAD)
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) # so that a second build gives the same files
@@ -42,21 +49,32 @@ export VERSION SOURCE_DATE_EPOCH
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
+# The build sees only the commit's files. Those that git ignores may have passwords. And in a clone,
+# Go would write a version into the binary that depends on the tags that happen to be there.
+dist=$PWD/dist
+mkdir "$work/source"
+git archive HEAD | tar -x -C "$work/source"
+cd "$work/source"
+
 publish=("$work/tools/publish" -version "$VERSION" -commit "$commit" -time "$SOURCE_DATE_EPOCH")
 if [ "${1:-}" = publish ]; then
-  # In a registry, Helm finds no other versions.
-  number='(0|[1-9][0-9]*)'
-  [[ $VERSION =~ ^$number\.$number\.$number(-[0-9A-Za-z.-]+)?(\+[0-9A-Za-z.-]+)?$ ]] || fail "the tag v$VERSION is no version such as v1.2.3 or v1.2.3-rc.1"
+  [[ -z $asked || ${asked#v} = "$VERSION" ]] ||
+    fail "VERSION=$asked has no effect, and this commit's version is $VERSION. Unset it. For another version, tag the commit, as in: git tag v1.2.3-rc.1"
+  # Helm reads only semantic versions.
+  number='(0|[1-9][0-9]*)' build='[0-9A-Za-z-]+'
+  part="($number|[0-9]*[A-Za-z-][0-9A-Za-z-]*)"
+  [[ $VERSION =~ ^$number\.$number\.$number(-$part(\.$part)*)?(\+$build(\.$build)*)?$ ]] ||
+    fail "the tag $tag is no version such as v1.2.3 or v1.2.3-rc.1; no number may have a leading 0. Remove it with: git tag -d $tag"
   echo "== checking the registry; the first time, its client is compiled"
   go build -C packaging/tools -o "$work/tools/" ./publish
   "${publish[@]}" -registry "$REGISTRY" check "${linux[@]}"
 fi
 
-rm -rf dist
-mkdir dist
-echo "$notes" >dist/notes.md
+rm -rf "$dist"
+mkdir "$dist"
+echo "$notes" >"$dist/notes.md"
 
-packaging/packages.sh dist "$VERSION" "$commit" "${platforms[@]}"
+packaging/packages.sh "$dist" "$VERSION" "$commit" "${platforms[@]}"
 packaging/toolchain.sh
 echo "The archives and packages are ready in dist/."
 if [ "${1:-}" = packages ]; then
@@ -71,8 +89,8 @@ for platform in "${platforms[@]}"; do
   os=${platform%/*} arch=${platform#*/}
   name=oncegate_${VERSION}_${os}_$arch
   echo "== writing the SBOM for $platform"
-  tar -C "$work" -xpzf "dist/$name.tar.gz"
-  GOOS=$os GOARCH=$arch "$work/tools/cyclonedx-gomod" bin -json -noserial -notimestamp -version "v$VERSION" -output "dist/$name.cdx.json" "$work/$name/oncegate"
+  tar -C "$work" -xpzf "$dist/$name.tar.gz"
+  GOOS=$os GOARCH=$arch "$work/tools/cyclonedx-gomod" bin -json -noserial -notimestamp -version "v$VERSION" -output "$dist/$name.cdx.json" "$work/$name/oncegate"
   if [ "$os" = linux ]; then
     images+=("$arch=$work/$name")
   fi
@@ -80,16 +98,16 @@ done
 if [ ${#images[@]} -gt 0 ]; then
   echo "== writing the image for ${linux[*]}"
   "$work/tools/image" -version "$VERSION" -commit "$commit" -time "$SOURCE_DATE_EPOCH" -o "$work/image" "${images[@]}"
-  packaging/tar.sh -C "$work/image" blobs index.json oci-layout >"dist/oncegate_${VERSION}_oci.tar"
+  packaging/tar.sh -C "$work/image" blobs index.json oci-layout >"$dist/oncegate_${VERSION}_oci.tar"
 fi
 
 echo "== packing the chart"
-packaging/chart.sh >"dist/oncegate-$VERSION.tgz"
+packaging/chart.sh >"$dist/oncegate-$VERSION.tgz"
 
-(cd dist && sha256sum oncegate* >checksums.txt)
-ls -l dist
+(cd "$dist" && sha256sum oncegate* >checksums.txt)
+ls -l "$dist"
 packaging/toolchain.sh # again, where it is seen
 
 if [ "${1:-}" = publish ]; then
-  "${publish[@]}" -registry "$REGISTRY" push "$work/image" "dist/oncegate-$VERSION.tgz"
+  "${publish[@]}" -registry "$REGISTRY" push "$work/image" "$dist/oncegate-$VERSION.tgz"
 fi

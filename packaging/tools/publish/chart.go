@@ -35,10 +35,10 @@ type chart struct {
 func (c *chart) RawManifest() ([]byte, error)        { return c.manifest, nil }
 func (c *chart) MediaType() (types.MediaType, error) { return types.OCIManifestSchema1, nil }
 
-// newChart reads the archive of a chart, and makes it name an image.
-func newChart(file, image, commit string) (*chart, error) {
+// newChart reads the archive of a chart, gives it a version, and makes it name an image. Its appVersion stays.
+func newChart(file, version, image, commit string) (*chart, error) {
 	annotations := map[string]string{imageKey: image, revisionKey: commit}
-	archive, config, err := annotate(file, annotations)
+	archive, config, err := rewrite(file, version, annotations)
 	if err != nil {
 		return nil, err
 	}
@@ -61,8 +61,8 @@ func newChart(file, image, commit string) (*chart, error) {
 	return c, err
 }
 
-// annotate returns a chart's archive with further annotations in Chart.yaml, and that file as JSON.
-func annotate(file string, annotations map[string]string) (archive, config []byte, err error) {
+// rewrite returns a chart's archive with a version and further annotations in Chart.yaml, and that file as JSON.
+func rewrite(file, version string, annotations map[string]string) (archive, config []byte, err error) {
 	packed, err := os.ReadFile(file)
 	if err != nil {
 		return nil, nil, err
@@ -84,7 +84,7 @@ func annotate(file string, annotations map[string]string) (archive, config []byt
 		}
 		content, err := io.ReadAll(in)
 		if err == nil && header.Name == "oncegate/Chart.yaml" {
-			content, config, err = annotateMetadata(content, annotations)
+			content, config, err = rewriteMetadata(content, version, annotations)
 		}
 		if err != nil {
 			return nil, nil, err
@@ -104,11 +104,12 @@ func annotate(file string, annotations map[string]string) (archive, config []byt
 	return result.Bytes(), config, err
 }
 
-func annotateMetadata(text []byte, annotations map[string]string) (asYAML, asJSON []byte, err error) {
+func rewriteMetadata(text []byte, version string, annotations map[string]string) (asYAML, asJSON []byte, err error) {
 	var metadata map[string]any
 	if err := yaml.Unmarshal(text, &metadata); err != nil {
 		return nil, nil, err
 	}
+	metadata["version"] = version
 	all, ok := metadata["annotations"].(map[string]any)
 	if !ok {
 		all = make(map[string]any)

@@ -62,7 +62,7 @@ func (r *release) checkImage(platforms []string) error {
 	return nil
 }
 
-// checkChart returns an error if the chart's tag names anything but a chart of this commit.
+// checkChart returns an error if the chart's tag names anything but a chart of this commit and this address.
 func (r *release) checkChart() error {
 	found, err := r.registry.find(chartRepository, r.tag())
 	if found == nil {
@@ -72,7 +72,14 @@ func (r *release) checkChart() error {
 	if err != nil || manifest.Config.MediaType != chartConfigType {
 		return r.taken(chartRepository, "the chart belongs there, and this is no chart")
 	}
-	return r.checkCommit(chartRepository, manifest.Annotations)
+	if err := r.checkCommit(chartRepository, manifest.Annotations); err != nil {
+		return err
+	}
+	// One registry can have several names.
+	if image, _, _ := strings.Cut(manifest.Annotations[imageKey], "@"); image != r.registry.name(imageRepository) {
+		return r.taken(chartRepository, "it names the image "+image)
+	}
+	return nil
 }
 
 func (r *release) checkCommit(repository string, labels map[string]string) error {

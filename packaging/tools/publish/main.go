@@ -59,6 +59,6 @@ func (r *release) tag() string { return strings.ReplaceAll(r.version, "+", "_") 
 // taken returns the error for a version that a repository has with other content.
 func (r *release) taken(repository, how string) error {
 	return fmt.Errorf(`%s:%s exists with other content: %s.
-Somebody may run it, so it is not replaced. Give this commit a version of its own, with a tag such as v1.2.3 or v1.2.3-rc.1.
+Somebody may run it, so it is not replaced. Give this commit a version of its own, with a higher tag such as v1.2.3-rc.1.
 Or publish to another path, or delete this version of the image and of the chart in the registry`, r.registry.name(repository), r.tag(), how)
 }

@@ -17,7 +17,7 @@ func (r *release) push(imageFolder, chartFile string) error {
 		return fmt.Errorf("%s: %w", imageFolder, err)
 	}
 	imageName := r.registry.name(imageRepository) + "@" + imageDigest.String()
-	chart, err := newChart(chartFile, imageName, r.commit)
+	chart, err := newChart(chartFile, r.version, imageName, r.commit)
 	if err != nil {
 		return fmt.Errorf("%s: %w", chartFile, err)
 	}
@@ -40,7 +40,7 @@ func (r *release) push(imageFolder, chartFile string) error {
 	if err != nil {
 		return err
 	}
-	if err := r.tagPrerelease(chart); err != nil {
+	if err := r.pushAsRelease(chartFile, imageName); err != nil {
 		return err
 	}
 
@@ -111,19 +111,28 @@ func (r *release) write(repository, tag string, isThere bool, manifest remote.Ta
 	return nil
 }
 
-// tagPrerelease gives the chart of a version such as 1.2.3-dev a second tag, 0.0.TIME.
+// pushAsRelease pushes the chart of a version such as 1.2.3-dev once more, as version 0.0.TIME.
 //
 // Without --version, Helm takes the highest tag that is no prerelease, and fails if there is none.
-// This tag is below each release. So Helm takes the newest release, or else the newest commit.
-func (r *release) tagPrerelease(c *chart) error {
+// This one is below each release. So Helm takes the newest release, or else the newest commit.
+// It is a chart of its own, since Helm's dependencies and Flux want the version to equal the tag.
+func (r *release) pushAsRelease(chartFile, imageName string) error {
 	if version, _, _ := strings.Cut(r.version, "+"); !strings.Contains(version, "-") {
 		return nil
 	}
-	tag := fmt.Sprintf("0.0.%d", r.time)
-	// One commit can have two versions. The tag then stays with the first.
-	found, err := r.registry.find(chartRepository, tag)
-	if err != nil {
-		return err
+	// A commit may be published again under another version. That takes the next second, and so comes first.
+	for time := r.time; ; time++ {
+		version := fmt.Sprint("0.0.", time)
+		chart, err := newChart(chartFile, version, imageName, r.commit)
+		if err != nil {
+			return fmt.Errorf("%s: %w", chartFile, err)
+		}
+		found, err := r.registry.find(chartRepository, version)
+		if err != nil {
+			return err
+		}
+		if found == nil || found.Digest == chart.digest {
+			return r.write(chartRepository, version, found != nil, chart, chart.blobs...)
+		}
 	}
-	return r.write(chartRepository, tag, found != nil, c)
 }

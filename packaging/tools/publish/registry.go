@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
+	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 )
@@ -64,7 +66,7 @@ func (r *registry) mayPush(repository string) error {
 	if err == nil {
 		return nil
 	}
-	howToLogIn := fmt.Sprintf("Log in with one of these commands:\n  docker login %[1]s\n  helm registry login %[1]s --registry-config ~/.docker/config.json", r.host)
+	howToLogIn := r.howToLogIn()
 	switch code := status(err); {
 	case login == authn.Anonymous && (code == http.StatusUnauthorized || code == http.StatusForbidden):
 		return fmt.Errorf("%s wants a login, and Docker's credentials have none for it. %s", r.host, howToLogIn)
@@ -76,13 +78,38 @@ func (r *registry) mayPush(repository string) error {
 	}
 }
 
+func (r *registry) howToLogIn() string {
+	flags := "--registry-config ~/.docker/config.json"
+	if os.Getenv("DOCKER_CONFIG") != "" {
+		flags = `--registry-config "$DOCKER_CONFIG/config.json"`
+	}
+	if r.plainHTTP {
+		flags += " --plain-http"
+	}
+	return fmt.Sprintf("Log in with one of these commands:\n  docker login %[1]s\n  helm registry login %[1]s %s", r.host, flags)
+}
+
 // find returns what a tag names, or nil if there is no such tag.
 func (r *registry) find(repository, tag string) (*remote.Descriptor, error) {
-	found, err := remote.Get(r.repository(repository).Tag(tag), r.options()...)
+	found, err := r.getAsWriter(r.repository(repository).Tag(tag))
 	if err != nil && status(err) != http.StatusNotFound {
 		return nil, fmt.Errorf("can't see whether %s:%s exists: %w", r.name(repository), tag, err)
 	}
 	return found, nil
+}
+
+// getAsWriter reads a manifest with a token for pushing. Some registries give a reader no rights in a
+// repository that does not exist yet, and then answer "denied" in place of "not found".
+func (r *registry) getAsWriter(tag name.Tag) (*remote.Descriptor, error) {
+	login, err := authn.DefaultKeychain.Resolve(tag.Repository)
+	if err != nil {
+		return nil, err
+	}
+	loggedIn, err := transport.NewWithContext(context.Background(), r.host, login, transport.NewRetry(r.transport), []string{tag.Scope(transport.PushScope)})
+	if err != nil {
+		return nil, err
+	}
+	return remote.Get(tag, remote.WithTransport(loggedIn))
 }
 
 // status returns the HTTP status of a registry's error, or 0.
