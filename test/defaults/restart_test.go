@@ -45,6 +45,11 @@ func (st *stage) restartGates(t *testing.T) {
 		s.mu.Unlock()
 	}
 	st.awaitSides(t, "its consumer has read every record", func(s *side) bool { return consumers[s].hasRead(ends[s]) })
+	for s, c := range consumers {
+		if !c.hasRead(ends[s]) {
+			t.Logf("%s ends at %v. %v", s.topic, ends[s], c)
+		}
+	}
 }
 
 // shutDown ends a pair's Oncegate in the middle of a burst of messages.
@@ -112,13 +117,27 @@ func join(ctx context.Context, client *kgo.Client, group string) error {
 type consumer struct {
 	mu   sync.Mutex
 	next map[int32]int64 // by partition
+
+	// These tell a slow consumer from one that has stopped, or has skipped a record.
+	beyondGap  int
+	lastReadAt time.Time
+}
+
+func (c *consumer) String() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return fmt.Sprintf("Its consumer is at %v, has read %d records beyond a gap, and its last one %.1f s ago",
+		c.next, c.beyondGap, time.Since(c.lastReadAt).Seconds())
 }
 
 func (c *consumer) read(partition int32, offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.lastReadAt = time.Now()
 	if next, begun := c.next[partition]; !begun || offset == next {
 		c.next[partition] = offset + 1
+	} else if offset > next {
+		c.beyondGap++
 	}
 }
 
