@@ -74,8 +74,8 @@ rm -rf "$dist"
 mkdir "$dist"
 echo "$notes" >"$dist/notes.md"
 
-packaging/packages.sh "$dist" "$VERSION" "$commit" "${platforms[@]}"
 packaging/toolchain.sh
+packaging/packages.sh "$dist" "$VERSION" "$commit" "${platforms[@]}"
 echo "The archives and packages are ready in dist/."
 if [ "${1:-}" = packages ]; then
   exit 0
@@ -90,7 +90,7 @@ for platform in "${platforms[@]}"; do
   name=oncegate_${VERSION}_${os}_$arch
   echo "== writing the SBOM for $platform"
   tar -C "$work" -xpzf "$dist/$name.tar.gz"
-  GOOS=$os GOARCH=$arch "$work/tools/cyclonedx-gomod" bin -json -noserial -notimestamp -version "v$VERSION" -output "$dist/$name.cdx.json" "$work/$name/oncegate"
+  GOOS=$os GOARCH=$arch "$work/tools/cyclonedx-gomod" bin -std -json -noserial -notimestamp -version "v$VERSION" -output "$dist/$name.cdx.json" "$work/$name/oncegate"
   if [ "$os" = linux ]; then
     images+=("$arch=$work/$name")
   fi
