@@ -45,7 +45,8 @@ const (
 	// longest is how long anything may take that doesn't depend on Oncegate.
 	longest = 5 * time.Minute
 	// grace is how much longer than its twin a program behind Oncegate may need. A consumer that
-	// has lost its group may have to wait for a session timeout of 45 s.
+	// has lost its group may have to wait for a session timeout of 45 s. kafka-go may wait for two
+	// of 30 s: for its old member, and for one whose JoinGroup a further restart has cut off.
 	grace = 90 * time.Second
 )
 
