@@ -41,7 +41,7 @@ if [[ ${VERSION%%+*} = *-* ]]; then # a prerelease needs no section of its own
     notes="The changelog has no changes since the last release."
 else
   notes=$(packaging/notes.sh "$VERSION") ||
-    fail "only a version such as $VERSION-rc.1 needs no section there. To use that: git tag -d $tag && git tag $tag-rc.1"
+    fail "only a prerelease needs no section there. For one, run: git tag -d $tag && git tag ${tag%%+*}-rc.1"
 fi
 commit=$(git rev-parse HEAD)
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) # so that a second build gives the same files
