@@ -26,6 +26,7 @@ var releases = []string{
 	firstWithBookmarks,
 	"db18fc32", // 0.8.0
 	firstWithDecisions,
+	"01590bc5", // 0.10.0
 }
 
 // firstWithKeys is the first release that has rules, a shared store and accounts. Its rules have no options.
