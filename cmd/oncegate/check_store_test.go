@@ -55,3 +55,23 @@ func TestCheckWarnsOfIDsFromBeforeTheRule(t *testing.T) {
 	expect(size, "IDEMPOTENCY_REBUILD=on", store)
 	expect(earlier, "IDEMPOTENCY_REBUILD=off", store)
 }
+
+func TestCheckSaysThatMSETEXIsAskedForInVain(t *testing.T) {
+	k, _ := embedded(t)
+	fill(t, k, "orders", 10, order)
+	server := redis.Start(t, "--appendonly", "yes")
+	with := redis.Edit(t, server.Addr, func(_ int, command []string) []string { return redis.Whole.Script(command) })
+	without := redis.Edit(t, server.Addr, func(_ int, command []string) []string {
+		if command[0] == "msetex" {
+			return []string{"no-such-command"}
+		}
+		return command
+	})
+	for store, warnings := range map[string]int{without: 0, with + "?msetex=on": 0, without + "?msetex=on": 1} {
+		checkWith(t, "IDEMPOTENCY_KEYS=orders json:meta.eventId enforce", "IDEMPOTENCY_STORE=redis://"+store)
+		r := checkJSON(t)
+		if !strings.HasPrefix(r.String(), "Ready") || strings.Count(r.String(), "one MSETEX") != warnings {
+			t.Errorf("%s:\n%s", store, &r)
+		}
+	}
+}

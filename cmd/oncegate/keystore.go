@@ -37,6 +37,7 @@ func storeConfig(cfg *config.Config, log *zap.Logger) (shared keystore.Config, e
 		Cluster:   store.Cluster,
 		Master:    store.Master,
 		Database:  store.Database,
+		MSETEX:    store.MSETEX,
 		User:      cfg.IdempotencyStoreUser,
 		Password:  setup.Secret(cfg.IdempotencyStorePassword, cfg.IdempotencyStorePasswordFile),
 		Window:    cfg.IdempotencyWindow,

@@ -33,8 +33,7 @@ spec:
           args: [
             --appendonly, "yes", --save, "", --maxmemory, 640mb, --maxmemory-policy, noeviction,
             --user, default, "off",
-            --user, oncegate, "on", ">$(PASSWORD)", "~oncegate:*", +get, +set, +del, +eval, +info,
-            +mget, +msetex] # these two save half of its work; remove +msetex for Redis 7
+            --user, oncegate, "on", ">$(PASSWORD)", "~oncegate:*", +get, +set, +del, +eval, +info, +mget]
           env:
             - name: PASSWORD
               valueFrom: {secretKeyRef: {name: oncegate, key: IDEMPOTENCY_STORE_PASSWORD}}

@@ -19,13 +19,17 @@ import (
 //	redis://host:port,host:port          a cluster
 //	redis://host:port?cluster=on         the same, if one address stands for all nodes
 //	redis://host:port,host:port?master=x Sentinels that know the master x
+//	redis://host:port?msetex=on          each node has that command, and will keep it
 type KeyStore struct {
 	Addresses Addresses
 	TLS       bool
 	Cluster   bool
 	Master    string
 	Database  int
-	Sentinel  SentinelLogin `json:",omitzero"` // test/compat compares this struct with those of the releases
+
+	// test/compat compares this struct with those of the releases, so later fields are left out while they are zero.
+	Sentinel SentinelLogin `json:",omitzero"`
+	MSETEX   bool          `json:",omitzero"`
 }
 
 // storeScheme matches the schemes that clients of Redis and Valkey use.
@@ -101,15 +105,15 @@ func (k *KeyStore) readOptions(query, database string, ignored func(string)) (st
 	if err != nil {
 		return "", err
 	}
-	var tls []bool
+	var tls, msetex []bool
 	for given := range options {
 		value := options.Get(given)
 		if k.Sentinel.set(given, value) {
 			continue
 		}
-		switch name, _ := input.Word(given, "master", "master_name", "sentinelMasterId", "cluster", "tls", "ssl", "db"); name {
+		switch name, _ := input.Word(given, "master", "master_name", "sentinelMasterId", "cluster", "tls", "ssl", "db", "msetex"); name {
 		case "":
-			return "", input.Doubtf("%q is not an option: there are master=NAME and cluster=on", given)
+			return "", input.Doubtf("%q is not an option: there are master=NAME, cluster=on and msetex=on", given)
 		case "db":
 			if database != "" && database != value {
 				return "", input.Doubtf("it names two databases")
@@ -121,6 +125,14 @@ func (k *KeyStore) readOptions(query, database string, ignored func(string)) (st
 				ignored("it is neither on nor off")
 			}
 			k.Cluster = k.Cluster || on
+		case "msetex":
+			for _, value := range options[given] {
+				on, err := input.Switch(value)
+				if err != nil {
+					return "", input.Doubtf("%s must be on or off", given)
+				}
+				msetex = append(msetex, on)
+			}
 		case "tls", "ssl":
 			for _, value := range options[given] {
 				on, err := input.Switch(value)
@@ -132,6 +144,10 @@ func (k *KeyStore) readOptions(query, database string, ignored func(string)) (st
 		default:
 			k.Master = value
 		}
+	}
+	k.MSETEX = slices.Contains(msetex, true)
+	if k.MSETEX && slices.Contains(msetex, false) {
+		return "", input.Doubtf("its options turn msetex both on and off")
 	}
 	switch on, off := slices.Contains(tls, true), slices.Contains(tls, false); {
 	case on && off:
@@ -157,11 +173,18 @@ func (k KeyStore) text() string {
 	if k.Database != 0 {
 		text += "/" + strconv.Itoa(k.Database)
 	}
+	var options []string
 	switch {
 	case k.Master != "":
-		text += "?master=" + url.QueryEscape(k.Master) + k.Sentinel.text()
+		options = append(options, "master="+url.QueryEscape(k.Master)+k.Sentinel.text())
 	case k.Cluster && len(k.Addresses) == 1:
-		text += "?cluster=on"
+		options = append(options, "cluster=on")
+	}
+	if k.MSETEX {
+		options = append(options, "msetex=on")
+	}
+	if options != nil {
+		text += "?" + strings.Join(options, "&")
 	}
 	return text
 }

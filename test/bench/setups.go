@@ -35,6 +35,7 @@ type ruleFields struct{ id, compared string }
 type variant struct {
 	isOld  bool // the Oncegate of -revision
 	engine redis.Engine
+	msetex bool // the store's URL has msetex=on
 }
 
 // startSetup starts a setup with a new topic. Its rule rejects a message without an id, so it can't be
@@ -62,7 +63,11 @@ func (c *costRun) startSetup(setup string, partitions int32, fields ruleFields, 
 			return nil, err
 		}
 		s.store, s.storeAddr = store.proc, store.addr
-		settings = append(settings, "IDEMPOTENCY_STORE=redis://"+store.addr)
+		url := "redis://" + store.addr
+		if v.msetex {
+			url += "?msetex=on"
+		}
+		settings = append(settings, "IDEMPOTENCY_STORE="+url)
 	}
 	switch setup {
 	case kafkaAlone:

@@ -36,8 +36,21 @@ func (v variant) String() string {
 		return kafkaAlone
 	case v.isOld:
 		return earlier + storeTitles[v.engine]
+	case v.msetex:
+		return storeTitles[v.engine] + ", `msetex=on`"
 	}
 	return storeTitles[v.engine]
+}
+
+// variants returns the ways in which this tree can use the row's stores.
+func (row *storeRow) variants() (all []variant) {
+	for _, engine := range row.engines {
+		all = append(all, variant{engine: engine})
+		if engine.HasMSETEX() {
+			all = append(all, variant{engine: engine, msetex: true})
+		}
+	}
+	return all
 }
 
 // runStores measures the manual's rule with each store. Within a row, the variants take turns.
@@ -56,9 +69,10 @@ func (b *bench) runStores() error {
 		if n == 0 {
 			all = append(all, variant{})
 		}
-		for _, engine := range row.engines {
-			if all = append(all, variant{engine: engine}); b.compare != "" {
-				all = append(all, variant{engine: engine, isOld: true})
+		for _, v := range row.variants() {
+			all = append(all, v)
+			if b.compare != "" && !v.msetex {
+				all = append(all, variant{engine: v.engine, isOld: true})
 			}
 		}
 		for round := range b.rounds {
@@ -125,8 +139,8 @@ func (c *costRun) storeOriginals(p *payer) error {
 func writeStores(out io.Writer, all map[string]*lines) error {
 	fmt.Fprint(out, "| store | payments/s | ratio to Kafka alone | CPU µs for each, in Oncegate | in the store | payments/s for one core of the store |\n|---|---|---|---|---|---|\n")
 	costs, row := all[stores].costs, &storeRows[0]
-	for _, engine := range row.engines {
-		title := storeTitles[engine]
+	for _, v := range row.variants() {
+		title := v.String()
 		mine, ratios := row.linesOf(costs, title), row.ratiosTo(costs, title, kafkaAlone, 0)
 		if len(ratios) == 0 {
 			return fmt.Errorf("%s is not measured", title)
@@ -142,9 +156,9 @@ func writeStores(out io.Writer, all map[string]*lines) error {
 func writeStoreRevisions(out io.Writer, costs []costLine) {
 	fmt.Fprint(out, "\n| load | store | throughput, or wait, to the earlier revision | CPU time in Oncegate | in the store |\n|---|---|---|---|---|\n")
 	for _, row := range storeRows {
-		for _, engine := range row.engines {
-			title := storeTitles[engine]
-			is, was := row.linesOf(costs, title), row.linesOf(costs, earlier+title)
+		for _, v := range row.variants() {
+			title := v.String()
+			is, was := row.linesOf(costs, title), row.linesOf(costs, earlier+storeTitles[v.engine])
 			if len(was) == 0 {
 				continue
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
-// Two pods of the last release claim each id by itself, and two of this tree claim groups. All four send the same ids at the
+// Two pods of 0.9.0 claim each id by itself, and two of this tree claim groups. All four send the same ids at the
 // same moment, in overlapping batches. The control is a topic without a rule.
 func TestPodsOfTwoReleasesRace(t *testing.T) {
 	t.Parallel()
@@ -29,7 +29,11 @@ func TestPodsOfTwoReleasesRace(t *testing.T) {
 	k, was, is := newKafka(t), released(t, firstWithDecisions), current(t)
 	var clients []*kgo.Client
 	for _, of := range []tree{was, is, was, is} {
-		pod := k.gate(t, of, "IDEMPOTENCY_KEYS=by-header header:id enforce", "IDEMPOTENCY_STORE=redis://"+store)
+		url := "redis://" + store
+		if of == is {
+			url += "?msetex=on"
+		}
+		pod := k.gate(t, of, "IDEMPOTENCY_KEYS=by-header header:id enforce", "IDEMPOTENCY_STORE="+url)
 		client, err := kgo.NewClient(kgo.SeedBrokers(pod.Bootstrap()), kgo.ManualFlushing())
 		must(t, err)
 		t.Cleanup(client.Close)

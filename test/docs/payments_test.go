@@ -87,9 +87,6 @@ func (m manifest) startStore(t *testing.T, dir string) (*process.Process, string
 	cmd := exec.Command(program, "--bind", "127.0.0.1", "--port", strconv.Itoa(port), "--dir", dir)
 	password := m["Secret"].StringData["IDEMPOTENCY_STORE_PASSWORD"]
 	for _, arg := range m["StatefulSet"].Spec.Template.Spec.Containers[0].Args {
-		if arg == "+msetex" && !redis.Chosen().HasMSETEX() { // Redis 7 does not start with a right that it does not know
-			continue
-		}
 		cmd.Args = append(cmd.Args, strings.ReplaceAll(arg, "$(PASSWORD)", password))
 	}
 	server, err := process.Start(cmd)

@@ -157,6 +157,7 @@ func (w *world) keyConfig(g *gate, again bool, log *zap.Logger) keyed.Config {
 		var err error
 		cfg.Store, err = keystore.Open(keystore.Config{
 			Addresses: []string{storeAddr}, Window: cfg.Window, Bytes: cfg.Bytes, Log: log, Pause: 20*time.Millisecond + offBeat,
+			MSETEX:  w.plan.hasMSETEX(),
 			Network: func(ctx context.Context, _ string) (net.Conn, error) { return w.store.dial(ctx, g) },
 		})
 		if err != nil {

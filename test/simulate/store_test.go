@@ -149,7 +149,7 @@ func isNews(command []string) bool {
 	return strings.HasPrefix(command[0], "eval") || isSet && slices.Contains(command, "px") && !slices.Contains(command, "nx")
 }
 
-// hasMSETEX reports whether the store knows that command.
+// hasMSETEX reports whether the store knows that command, and the Oncegates may use it.
 func (p plan) hasMSETEX() bool { return p.seed%2 == 0 }
 
 // count returns how many claims a pipeline has, and how many commands that tell what became of claims.

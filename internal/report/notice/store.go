@@ -111,6 +111,12 @@ var (
 		Ends:  Restart,
 		Help:  StoreMayEvict.Help,
 	})
+	StoreHasNoGroups = aboutStore.declare(Kind{
+		Text:  "the shared store can't claim several ids with one MSETEX, so Oncegate uses SET, which protects just as well; remove msetex=on from IDEMPOTENCY_STORE",
+		Level: Info,
+		Ends:  Restart,
+		Help:  "The field `reason` says why. Remove the option, or give the store [what it needs](../operating.md#less-work-for-the-store)",
+	})
 	StoreNodesUnknown = aboutStore.declare(Kind{
 		Text:  "can't find the other nodes of the shared store's cluster; it works only while the named node has all ids; …",
 		Level: Info,

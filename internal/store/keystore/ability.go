@@ -9,8 +9,14 @@ import (
 	"sync/atomic"
 
 	"github.com/redis/go-redis/v9"
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
+// MSETEX is sent only if the user asks for it, not even as a trial. A server of an older version skips it as a replica, and does not
+// start with an append-only file that has it. Only the user knows whether the store has such a node, or will get one.
+//
 // A claim of a group must be all or nothing. Some services split a command over hidden shards, so that neither answer of
 // MSETEX NX says which ids are claimed. No version number tells that, and the next connection may lead to another server.
 // So each new connection is tried before its first use.
@@ -100,12 +106,15 @@ func (w *guardedWord) MarshalBinary() ([]byte, error) {
 // tryGroups finds out what a new connection can do. info is its server's.
 func (s *backend) tryGroups(ctx context.Context, conn *redis.Conn, info map[string]string) error {
 	a := &s.abilities
-	least, isKnown := a.ofAll()
-	// One broken connection is no sign: a restart of the store causes that, too.
-	hangsUp := !a.hasAnswered.Load() && a.hangUps.Load() >= 2
-	// A cluster refuses a command with several hash slots, and a replica any write.
-	if isKnown && least == noGroups || hangsUp || info["cluster_enabled"] == "1" || info["role"] == "slave" {
+	switch least, isKnown := a.ofAll(); {
+	case !s.cfg.MSETEX, isKnown && least == noGroups, info["role"] == "slave": // a replica refuses any write
 		a.note(noGroups)
+		return nil
+	case info["cluster_enabled"] == "1":
+		s.giveUpGroups(noGroups, "a cluster refuses a command for several hash slots")
+		return nil
+	case !a.hasAnswered.Load() && a.hangUps.Load() >= 2: // once is no sign: a restart of the store causes that, too
+		s.giveUpGroups(noGroups, "it closes the connection after that command")
 		return nil
 	}
 	can, err := trial(ctx, conn, fmt.Sprintf("%strial:%s:%d:", prefix, s.process, a.trials.Add(1)))
@@ -116,11 +125,30 @@ func (s *backend) tryGroups(ctx context.Context, conn *redis.Conn, info map[stri
 		return err
 	}
 	a.hasAnswered.Store(true)
-	a.note(can)
-	if err != nil && !isFinal(err) && !strings.HasPrefix(err.Error(), "ERR") { // such as OOM
+	switch {
+	case can == claimsGroups:
+		a.note(can)
+	case err == nil:
+		s.giveUpGroups(can, "it divides the command among hidden shards")
+	case isFinal(err) || strings.HasPrefix(err.Error(), "ERR"):
+		s.giveUpGroups(can, refusesMSETEX)
+	default: // such as OOM
+		a.note(can)
 		a.isInDoubt.Store(true)
 	}
 	return nil
+}
+
+// refusesMSETEX stands for the store's own error, which would quote the command's names.
+const refusesMSETEX = "it does not know that command, or does not allow it"
+
+// giveUpGroups records that the store can't claim groups, and tells the user once.
+func (s *backend) giveUpGroups(can ability, why string) {
+	s.abilities.note(can)
+	s.hasNoGroups.Do(func() {
+		notice.StoreHasNoGroups.Log(s.cfg.Log, zap.String("reason", why))
+		s.warn(notice.StoreHasNoGroups.Text + " (" + why + ")")
+	})
 }
 
 // retryGroups is called when the store takes writes. If it did not during a trial, new connections are made, and tried.

@@ -10,7 +10,7 @@ import (
 // check of dedup/keys shows how that loses a record.
 func TestKeyIsClaimedOnce(t *testing.T) {
 	store := startService(t)
-	s := byHand(t, nil, store.addr)
+	s := byHand(t, allowMSETEX, store.addr)
 	expect(t, "in a group", s.claim(t, 1, "cdc"), "mine", "mine", "mine")
 	expect(t, "its commands", store.commandsFor(), "msetex 2 nx")
 	expect(t, "beside a repeat", s.claim(t, 2, "abcac"), "mine", "mine", "#1", "mine", "#1")

@@ -129,8 +129,11 @@ func nodeIDs(ctx context.Context, server redis.Cmdable) (map[string]bool, error)
 
 // onConnectCheckOnly examines the server of a new connection. Unlike onConnect, it restores no ids.
 func (s *backend) onConnectCheckOnly(ctx context.Context, conn *redis.Conn) error {
-	_, err := s.examine(ctx, conn)
-	return err
+	info, err := s.examine(ctx, conn)
+	if info == nil {
+		return err
+	}
+	return s.tryGroups(ctx, conn, info)
 }
 
 // checkAsking warns if a node of a cluster refuses ASKING. Without that command, a node that takes a hash slot over sends

@@ -26,7 +26,7 @@ func TestAReaderThatFollowsWritesOnlyWhatIsMissingOrPending(t *testing.T) {
 	} {
 		store := startService(t)
 		store.refuse(c.refused)
-		s := byHand(t, nil, store.addr)
+		s := byHand(t, allowMSETEX, store.addr)
 		s.keep(t, 1, "a", 10)
 		s.claim(t, 2, "b")
 		s.keep(t, 3, "d", 2)
@@ -60,7 +60,7 @@ func TestAReplicaWithoutMSETEXTakesOver(t *testing.T) {
 		replica.Follow(t, master)
 		var leadsTo atomic.Pointer[redis.Server]
 		leadsTo.Store(master)
-		s := byHand(t, nil, tap.Listen(t, "127.0.0.1:0", func() string { return leadsTo.Load().Addr }, tap.Join))
+		s := byHand(t, allowMSETEX, tap.Listen(t, "127.0.0.1:0", func() string { return leadsTo.Load().Addr }, tap.Join))
 		s.keep(t, 1, "ab", 10)
 		x := beginIndex(t, s)
 		if err := x.Add(t.Context(), chunkOf("ab", true)); err != nil {
@@ -89,7 +89,7 @@ func TestAProxyThatHangsUpOnMGET(t *testing.T) {
 		}
 		return withMSETEX(command)
 	})
-	x := beginIndex(t, byHand(t, nil, store.addr))
+	x := beginIndex(t, byHand(t, allowMSETEX, store.addr))
 	if first, second := x.Add(t.Context(), chunkOf("ab", true)), x.Add(t.Context(), chunkOf("ab", true)); first == nil || second != nil {
 		t.Errorf("%v, and then %v", first, second)
 	}

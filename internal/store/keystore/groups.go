@@ -11,7 +11,7 @@ import (
 
 // Most of what a command costs, on either side, does not depend on its size. So ids share a command where the store allows
 // that: MSETEX for claims and outcomes, and MGET for filling. The entries are the same as with one SET for each id. Both
-// commands are optional, so their refusal is no error. ability.go finds out what the store allows.
+// commands are optional, so their refusal is no error. ability.go says when MSETEX is used.
 
 // maxGroup is how many ids share a command. More would gain little, and a slow store would be silent for longer.
 const maxGroup = 64
@@ -44,7 +44,7 @@ func isRefusedGroup(cmd redis.Cmder) bool {
 func (s *backend) noteRefusedGroups(cmds []redis.Cmder) (wasRefused bool) {
 	wasRefused = slices.ContainsFunc(cmds, isRefusedGroup)
 	if wasRefused {
-		s.abilities.note(noGroups)
+		s.giveUpGroups(noGroups, refusesMSETEX)
 	}
 	return wasRefused
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
@@ -35,6 +36,8 @@ func startService(t *testing.T) *service {
 	})
 	return s
 }
+
+func allowMSETEX(c *Config) { c.MSETEX = true }
 
 func withMSETEX(command []string) []string {
 	if redis.Chosen().HasMSETEX() {
@@ -83,10 +86,42 @@ func (s *opened) expectNoWarning(t *testing.T) {
 	}
 }
 
+// expectToldOfNoGroups checks that the log has that notice once, with a reason.
+func (s *opened) expectToldOfNoGroups(t *testing.T, reason string) {
+	t.Helper()
+	told := s.logs.FilterMessage(notice.StoreHasNoGroups.Text).All()
+	if len(told) != 1 || !strings.Contains(fmt.Sprint(told[0].ContextMap()["reason"]), reason) {
+		t.Errorf("the log has %v", s.logs.All())
+	}
+}
+
+// The control is a store that may use that command.
+func TestMSETEXIsSentOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	for _, isAllowed := range []bool{false, true} {
+		store := startService(t)
+		s := byHand(t, func(c *Config) { c.MSETEX = isAllowed }, store.addr)
+		s.keep(t, 1, "ab", 10)
+		s.checkHealth(t.Context())
+		if err := beginIndex(t, s).Add(t.Context(), chunkOf("ab", true)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Probe(t.Context(), s.cfg); err != nil {
+			t.Fatal(err)
+		}
+		store.mu.Lock()
+		seen := strings.ToLower(fmt.Sprint(store.seen))
+		store.mu.Unlock()
+		if strings.Contains(seen, "msetex") != isAllowed || !strings.Contains(seen, "mget") || s.logged("MSETEX") {
+			t.Errorf("allowed: %t; the store has got %q, and the log has %v", isAllowed, seen, s.logs.All())
+		}
+	}
+}
+
 func TestIDsShareCommands(t *testing.T) {
 	t.Parallel()
 	store := startService(t)
-	s := byHand(t, nil, store.addr)
+	s := byHand(t, allowMSETEX, store.addr)
 	s.keep(t, 1, "abc", 10)
 	expect(t, "three ids", store.commandsFor(), "msetex 3 nx", "msetex 3")
 	s.keep(t, 2, "d", 13)
@@ -110,7 +145,7 @@ func TestGroupsWriteTheSameEntries(t *testing.T) {
 		if n == 1 {
 			store.refuse("msetex")
 		}
-		s, exact, long := byHand(t, nil, store.addr), batch(2, "cd"), batch(3, "ef")
+		s, exact, long := byHand(t, allowMSETEX, store.addr), batch(2, "cd"), batch(3, "ef")
 		s.keep(t, 1, "ab", 10)
 		exact.At, exact.Records[0].Fine, long.At, long.Window = 1, keys.Fine{1, 2, 3}, 2, 48*time.Hour
 		if err := s.Claim(t.Context(), []*Batch{exact, long}); err != nil {
@@ -127,7 +162,7 @@ func TestGroupsWriteTheSameEntries(t *testing.T) {
 
 func TestOnlyOneOfTwoBatchesGetsAnID(t *testing.T) {
 	t.Parallel()
-	s, first, second := byHand(t, nil, startService(t).addr), batch(1, "ab"), batch(2, "bc")
+	s, first, second := byHand(t, allowMSETEX, startService(t).addr), batch(1, "ab"), batch(2, "bc")
 	if err := s.Claim(t.Context(), []*Batch{first, second}); err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +174,7 @@ func TestOnlyOneOfTwoBatchesGetsAnID(t *testing.T) {
 func TestRepeatsEndTheGroupsForAWhile(t *testing.T) {
 	t.Parallel()
 	store := startService(t)
-	s := byHand(t, nil, store.addr)
+	s := byHand(t, allowMSETEX, store.addr)
 	byHand(t, nil, store.Addr).keep(t, 1, "x", 7)
 	expect(t, "with a repeat", s.claim(t, 2, "axb"), "mine", "@7", "mine")
 	expect(t, "its commands", store.commandsFor(), "msetex 3 nx", "set nx", "set nx", "set nx")
@@ -157,15 +192,16 @@ func TestAServiceThatSplitsCommands(t *testing.T) {
 	for _, split := range []redis.MSETEX{{Shards: 2}, {Shards: 3, AnyCounts: true}} {
 		store := startService(t)
 		store.behave(func(_ int, command []string) []string { return split.Script(command) })
-		s := byHand(t, nil, store.addr)
+		s := byHand(t, allowMSETEX, store.addr)
 		s.keep(t, 1, "abc", 10)
 		expect(t, "commands", store.commandsFor(), "set nx", "set nx", "set nx", "msetex 3")
-		other := byHand(t, nil, store.addr)
+		other := byHand(t, allowMSETEX, store.addr)
 		expect(t, "with a repeat", other.claim(t, 2, "dbe"), "mine", "@11", "mine")
 		s.expectNoWarning(t)
+		s.expectToldOfNoGroups(t, "hidden shards")
 
 		if split.AnyCounts {
-			control := byHand(t, nil, store.addr)
+			control := byHand(t, allowMSETEX, store.addr)
 			control.abilities.least = claimsGroups
 			expect(t, "the control", control.claim(t, 3, "fbg"), "mine", "mine", "mine")
 		}
@@ -182,7 +218,7 @@ func TestAServiceThatSendsAGroupToOneShard(t *testing.T) {
 		}
 		return withMSETEX(command)
 	})
-	byHand(t, nil, store.addr).keep(t, 1, "ab", 10)
+	byHand(t, allowMSETEX, store.addr).keep(t, 1, "ab", 10)
 	expect(t, "commands", store.commandsFor(), "set nx", "set nx", "set", "set")
 }
 
@@ -190,7 +226,7 @@ func TestAServiceThatSendsAGroupToOneShard(t *testing.T) {
 func TestEachConnectionIsTried(t *testing.T) {
 	t.Parallel()
 	store := startService(t)
-	s := byHand(t, nil, store.addr)
+	s := byHand(t, allowMSETEX, store.addr)
 	byHand(t, nil, store.Addr).keep(t, 1, "x", 7)
 	s.claim(t, 2, "ab")
 	expect(t, "at first", store.commandsFor(), "msetex 2 nx")
@@ -218,10 +254,13 @@ func TestAStoreWithoutMSETEX(t *testing.T) {
 	t.Parallel()
 	store := startService(t)
 	store.refuse("msetex")
-	s := byHand(t, nil, store.addr)
+	s := byHand(t, allowMSETEX, store.addr)
 	s.keep(t, 1, "ab", 10)
 	expect(t, "commands", store.commandsFor(), "set nx", "set nx", "set", "set")
+	s.dropConnections()
+	s.ping(t.Context())
 	s.expectNoWarning(t)
+	s.expectToldOfNoGroups(t, refusesMSETEX)
 
 	store.refuse("")
 	s.dropConnections() // as when the server is replaced by a newer one
@@ -234,7 +273,7 @@ func TestTheRightToMSETEXIsTakenAway(t *testing.T) {
 	t.Parallel()
 	for _, before := range []string{"the claim", "the outcome"} {
 		store := startService(t)
-		s := byHand(t, nil, store.addr)
+		s := byHand(t, allowMSETEX, store.addr)
 		takeAway := func(at string) {
 			switch {
 			case at != before:
@@ -254,6 +293,7 @@ func TestTheRightToMSETEXIsTakenAway(t *testing.T) {
 		s.keep(t, 3, "cd", 12)
 		expect(t, "afterwards", store.commandsFor(), "set nx", "set nx", "set", "set")
 		s.expectNoWarning(t)
+		s.expectToldOfNoGroups(t, refusesMSETEX)
 	}
 }
 
@@ -266,17 +306,18 @@ func TestAProxyThatHangsUpOnMSETEX(t *testing.T) {
 		}
 		return command
 	})
-	s := byHand(t, nil, store.addr)
+	s := byHand(t, allowMSETEX, store.addr)
 	s.dropConnections()
 	s.keep(t, 1, "ab", 10)
 	expect(t, "commands", store.commandsFor(), "set nx", "set nx", "set", "set")
+	s.expectToldOfNoGroups(t, "closes the connection")
 }
 
 // The first group is claimed, and the second meets a repeat. Then the connection breaks.
 func TestAClaimThatFailsInItsSecondRoundTripIsWithdrawn(t *testing.T) {
 	t.Parallel()
 	store, b := startService(t), many(1, maxGroup+2)
-	s, repeat := byHand(t, nil, store.addr), many(2, 0)
+	s, repeat := byHand(t, allowMSETEX, store.addr), many(2, 0)
 	repeat.Records = b.Records[maxGroup+1:]
 	if err := s.Claim(t.Context(), []*Batch{repeat}); err != nil {
 		t.Fatal(err)
@@ -313,10 +354,13 @@ func TestGroupsComeBackAfterATrialThatWasHindered(t *testing.T) {
 			}
 			return withMSETEX(command)
 		})
-		s := byHand(t, nil, store.addr)
+		s := byHand(t, allowMSETEX, store.addr)
 		s.awaitUp(t)
 		s.keep(t, 1, "ab", 10)
 		expect(t, name, store.commandsFor(), "msetex 2 nx", "msetex 2")
+		if s.logged("MSETEX") {
+			t.Errorf("%s: the log has %v", name, s.logs.All())
+		}
 	}
 }
 
@@ -324,7 +368,7 @@ func TestGroupsComeBackAfterATrialThatWasHindered(t *testing.T) {
 func TestTheStoreStaysUpWithoutTheRightToMSETEX(t *testing.T) {
 	t.Parallel()
 	store := startService(t)
-	s := byHand(t, nil, store.addr)
+	s := byHand(t, allowMSETEX, store.addr)
 	store.refuse("msetex")
 	s.checkHealth(t.Context())
 	s.checkHealth(t.Context())
