@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -62,12 +61,17 @@ func setAll(ctx context.Context, msetex any, names, values []string, options ...
 // with the same command as they are: the heartbeat, and a bookmark's moves. If such a replica takes over, it lacks these, too.
 // The loss is then noticed, and the ids are read from the topic.
 
-// setLikeIDs adds the command that sets a number. If MSETEX is refused, the caller must drop the connections.
-func (s *backend) setLikeIDs(ctx context.Context, pipe redis.Pipeliner, name string, value int64, lifetime time.Duration) redis.Cmder {
-	if !s.abilities.hasMSETEX() {
-		return pipe.Set(ctx, name, value, lifetime)
+// setLikeIDs adds the command that sets a heartbeat. If MSETEX is refused, the caller must drop the connections.
+func (s *backend) setLikeIDs(ctx context.Context, pipe redis.Pipeliner, name string, count int64, mustExist bool) redis.Cmder {
+	switch hasMSETEX := s.abilities.hasMSETEX(); {
+	case hasMSETEX && mustExist:
+		return pipe.Do(ctx, "msetex", 1, name, count, "XX", "PX", heartbeatTTL.Milliseconds())
+	case hasMSETEX:
+		return pipe.Do(ctx, "msetex", 1, name, count, "PX", heartbeatTTL.Milliseconds())
+	case mustExist:
+		return pipe.SetXX(ctx, name, count, heartbeatTTL)
 	}
-	return pipe.Do(ctx, "msetex", 1, name, value, "PX", lifetime.Milliseconds())
+	return pipe.Set(ctx, name, count, heartbeatTTL)
 }
 
 // swapLikeIDs returns the script swap, or one that does the same with MSETEX.

@@ -72,6 +72,8 @@ func (s *backend) connect(ctx context.Context, addr string) (l *link, err error)
 	if err != nil {
 		return nil, err
 	}
+	// After a timeout, the kernel must not go on sending a command; see late.go. If this fails, the connection is broken.
+	_ = socket.(*net.TCPConn).SetLinger(0)
 	var conn net.Conn = &patientConn{Conn: socket, server: addr, patience: s.patience}
 	if s.cfg.TLS != nil {
 		if conn, err = s.handshake(ctx, conn, addr); err != nil {

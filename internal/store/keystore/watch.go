@@ -21,7 +21,7 @@ import (
 // A store loses ids if it restarts, if a replica takes over, or if somebody empties it. It always
 // loses its newest writes. Each process finds that out by itself, once a second and for each master:
 //
-//   - It increments a counter there, called its heartbeat. If the heartbeat has decreased, writes were lost.
+//   - It increments a counter there, called its heartbeat. If the heartbeat has decreased, writes were lost; but see late.go.
 //   - Writes after the last heartbeat can only be lost if the master restarts or is replaced (see incarnationOf).
 //
 // In both cases the ids of the near cache are restored to the master (see restore.go). A heartbeat has the name
@@ -35,6 +35,8 @@ type shard struct {
 	heartbeat string    // the Redis key of the heartbeat
 	count     int64     // the last value of the heartbeat that the master has confirmed
 	counted   time.Time // when that was
+	countedIn string    // the master's incarnation then
+	late      lateBeats
 
 	master *redis.Client
 	conn   *redis.Conn // a connection of its own, which the library does not replace; nil if there is none
@@ -248,7 +250,7 @@ func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) (incarnation str
 	}
 	pipe := sh.conn.Pipeline()
 	was := pipe.Get(ctx, sh.heartbeat)
-	set := s.setLikeIDs(ctx, pipe, sh.heartbeat, sh.count+1, heartbeatTTL)
+	set := s.setLikeIDs(ctx, pipe, sh.heartbeat, sh.count+1, sh.count > 0)
 	info := pipe.Info(ctx, "replication")
 	memory := pipe.Info(ctx, "memory")
 	_, err = pipe.Exec(ctx)
@@ -270,20 +272,35 @@ func (s *backend) sendHeartbeat(ctx context.Context, sh *shard) (incarnation str
 		return "", nil
 	}
 	if err != nil {
+		if !isAnswer(err) {
+			sh.late.add(sh.count + 1)
+		}
 		return "", err
 	}
-	count, _ := was.Int64()
-	lost := count < sh.count && time.Since(sh.counted) < heartbeatTTL-time.Minute
-	sh.count++
-	sh.counted = time.Now()
-	if lost {
+	incarnation = incarnationOf(sh.run, replication)
+	if count, _ := was.Int64(); sh.showsLoss(count, incarnation) {
 		s.noteLoss(sh)
 	}
-	s.epoch.meet(incarnationOf(sh.run, replication))
+	if was.Err() == redis.Nil && sh.count > 0 { // then nothing was set
+		s.setLikeIDs(ctx, pipe, sh.heartbeat, sh.count+1, false)
+		if _, err := pipe.Exec(ctx); err != nil {
+			return "", err
+		}
+	}
+	sh.count++
+	sh.counted, sh.countedIn = time.Now(), incarnation
+	s.epoch.meet(incarnation)
 	if sh == s.single {
 		s.epoch.heartbeat.Store(sh.count)
 	}
-	return incarnationOf(sh.run, replication), s.watchEviction(ctx, sh, memoryInfo)
+	return incarnation, s.watchEviction(ctx, sh, memoryInfo)
+}
+
+// showsLoss reports whether a master has lost writes, if it has this heartbeat now. A heartbeat that is missing is 0.
+func (sh *shard) showsLoss(count int64, incarnation string) bool {
+	hasComeLate := sh.late.has(count) && incarnation == sh.countedIn
+	mayHaveExpired := time.Since(sh.counted) >= heartbeatTTL-time.Minute
+	return count < sh.count && !hasComeLate && !mayHaveExpired
 }
 
 // ignoreIf returns err, or nil if it is harmless.

@@ -80,10 +80,10 @@ type MSETEX struct {
 // Whole is how Redis and Valkey run it.
 var Whole = MSETEX{Shards: 1}
 
-// msetex has the arguments: shards, whether any counts, whether the names must be free, their lifetime, and their values.
+// msetex has the arguments: shards, whether any counts, nx, xx or another word, their lifetime, and their values.
 const msetex = `local shards, taken, all, any = tonumber(ARGV[1]), {}, 1, 0
 for i, name in ipairs(KEYS) do
-  if ARGV[3] == 'true' and redis.call('GET', name) then taken[i % shards] = true end
+  if ARGV[3] == (redis.call('GET', name) and 'nx' or 'xx') then taken[i % shards] = true end
 end
 for i, name in ipairs(KEYS) do
   if taken[i % shards] then all = 0 else any = 1; redis.call('SET', name, ARGV[4 + i], 'PX', ARGV[4]) end
@@ -102,7 +102,7 @@ func (m MSETEX) Script(command []string) []string {
 	for pair := range slices.Chunk(pairs, 2) {
 		names, values = append(names, pair[0]), append(values, pair[1])
 	}
-	arguments := []string{fmt.Sprint(m.Shards), fmt.Sprint(m.AnyCounts), fmt.Sprint(strings.EqualFold(options[0], "nx")), options[len(options)-1]}
+	arguments := []string{fmt.Sprint(m.Shards), fmt.Sprint(m.AnyCounts), strings.ToLower(options[0]), options[len(options)-1]}
 	return slices.Concat([]string{"eval", msetex, command[1]}, names, arguments, values)
 }
 
