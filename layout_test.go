@@ -56,6 +56,7 @@ var allowed = map[string]string{
 	"internal/ids/filling":                "identity kafkalog pace records refill leaders progress",
 	"internal/ids/filling/pace":           "",
 	"internal/ids/filling/refill":         "keys replay",
+	"internal/ids/hold":                   "",
 	"internal/ids/identity":               "origin progress",
 	"internal/ids/match":                  "",
 	"internal/ids/originals":              "kafkalog keys leaders plan records",
@@ -94,7 +95,7 @@ var allowed = map[string]string{
 	"internal/socket/pool":                "",
 	"internal/socket/ports":               "",
 	"internal/store/journal":              "frame keys stamp",
-	"internal/store/keystore":             "certs filling flow keys refill replay sizing",
+	"internal/store/keystore":             "certs filling flow hold keys refill replay sizing",
 	"internal/store/keystore/flow":        "",
 	"proxy":                               "budget clock cold counts credentials deadletter dedup endpoint journal kafkalog keyed listen login match notices receipts peer produce relay retries roster sizing stats step upstream windows writers",
 	"proxy/budget":                        "budget",
@@ -106,9 +107,9 @@ var allowed = map[string]string{
 	"proxy/internal/conn/login":           "credentials frame notices upstream",
 	"proxy/internal/conn/relay":           "budget dedup endpoint frame intake listen login pacing peer produce step stopwatch backoff upstream topics",
 	"proxy/internal/conn/relay/pacing":    "",
-	"proxy/internal/ids/keyed":            "filling firstwrite pace kafkalog refill identity journal keys keystore match receipts records replay stats topics upstream originals",
+	"proxy/internal/ids/keyed":            "filling firstwrite hold pace kafkalog refill identity journal keys keystore match receipts records replay stats topics upstream originals",
 	"proxy/internal/ids/keyed/firstwrite": "keys",
-	"proxy/internal/ids/keying":           "ask backoff compared counts deadletter dedup fields frame identity keyed keys kafkalog lockstep notices receipts passthrough records refill replay resolve resolver roster stamp stats step topics turn upstream windows writer core originals",
+	"proxy/internal/ids/keying":           "ask backoff compared counts deadletter dedup fields frame hold identity keyed keys kafkalog lockstep notices receipts passthrough records refill replay resolve resolver roster stamp stats step topics turn upstream windows writer core originals",
 	"proxy/internal/ids/passthrough":      "ask backoff keyed keys kafkalog notices records resolver step upstream",
 	"proxy/internal/produce":              "ask counts dedup frame journal keyed keying match notices receipts peer retries roster stamping stats step topics tracking upstream windows writers core writer kafkalog",
 	"proxy/internal/produce/ask":          "backoff endpoint kafkalog lockstep notices step topics upstream writer",
@@ -147,7 +148,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"internal/skipped/inbox/lease", "internal/skipped/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/skipped/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
+var cores = []string{"internal/skipped/inbox/lease", "internal/skipped/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/skipped/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/hold", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

@@ -6,7 +6,7 @@ const storeRemedy = "repair the store that IDEMPOTENCY_STORE names; the log has 
 
 var (
 	StoreDownRefuses = aboutStore.declare(Kind{
-		Text:   "the shared store can't be used, so every write to a topic with an enforced rule fails",
+		Text:   "the shared store can't be used, so writes to a topic with an enforced rule wait, and then fail",
 		Remedy: storeRemedy,
 		Level:  WritesFail,
 		Ends:   CauseIsGone,

@@ -56,7 +56,7 @@ func (p *permit) send(ctx context.Context, updates []*update, others []redis.Cmd
 		return s.noteRefusal(others)
 	}
 	s.requeue(updates)
-	if ctx.Err() != nil || errors.Is(err, errDown) { // the client has gone, or another call has failed first
+	if ctx.Err() != nil || errors.Is(err, ErrDown) { // the client has gone, or another call has failed first
 		return err
 	}
 	if isTooOld(err) {

@@ -26,7 +26,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/config/certs"
-	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
 // Config says where the store is.
@@ -99,6 +98,7 @@ type backend struct {
 	adoptAfter time.Time             // for the goroutine that runs checkHealth
 
 	down          atomic.Pointer[error]
+	outage        outage
 	errors        atomic.Uint64
 	restored      atomic.Uint64 // ids that the store had lost
 	unreadable    sync.Once     // logged
@@ -284,21 +284,6 @@ func (s *backend) run(ctx context.Context) {
 			}
 		}
 	}
-}
-
-var errDown = errors.New("the shared store can't be used")
-
-// noteDown records that the store is down. Until it answers again, calls fail at once.
-func (s *backend) noteDown(err error) error {
-	s.errors.Add(1)
-	down := fmt.Errorf("%w: %w", errDown, err)
-	wasDown := s.down.Swap(&down) != nil
-	s.dropConnections()
-	s.lanes.noteDown()
-	if !wasDown {
-		notice.StoreFailed.Log(s.cfg.Log, zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses), zap.Error(err))
-	}
-	return down
 }
 
 // Stats holds the store's state and counters.

@@ -374,11 +374,7 @@ func (s *backend) ping(ctx context.Context) {
 		at, _ = strconv.ParseInt(since.Val(), 10, 64)
 	}
 	wasNew := s.since.Swap(at) == 0
-	if s.down.Load() != nil {
-		s.epoch.number.Add(1)
-	}
-	wasDown := s.down.Swap(nil) != nil
-	if wasNew || wasDown {
+	if wasDown := s.noteUp(); wasNew || wasDown {
 		s.cfg.Log.Info("the shared store answers", zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses))
 	}
 }

@@ -96,7 +96,7 @@ func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
 func TestATombstoneWaitsForTheStoreToo(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	r := NewRig(t, ByHeader, Sharing(t, server))
+	r := NewRig(t, ByHeader, Sharing(t, server), impatient)
 	c := r.Dial(t)
 	Expect(t, "with the store", c.Produce(rows("k=1#1"))[0].Code, 0)
 	server.Kill()

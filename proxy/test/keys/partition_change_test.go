@@ -136,7 +136,7 @@ func TestStoreThatIsDownCostsKafkaNothing(t *testing.T) {
 	t.Parallel()
 	broker, load := loadedBroker(t)
 	server := redis.Start(t)
-	r := NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server))
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server), impatient)
 	c := r.Dial(t)
 	Expect(t, "first", c.Produce(ProduceRequest(9, 1, WithIDs(0, "1")))[0].Code, 0)
 	server.Kill()

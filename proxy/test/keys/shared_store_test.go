@@ -56,7 +56,7 @@ func TestSharedStoreIsDown(t *testing.T) {
 	t.Parallel()
 	for forward, want := range map[bool]int16{false: wire.RequestTimedOut, true: wire.None} {
 		server := redis.Start(t)
-		r := NewRig(t, Sharing(t, server), func(c *proxy.Config) { c.Keys.Forward = forward })
+		r := NewRig(t, Sharing(t, server), impatient, func(c *proxy.Config) { c.Keys.Forward = forward })
 		Expect(t, "first", r.Insist(t, WithIDs(0, "1")).Code, 0)
 		server.Kill()
 		Expect(t, "while it is down", r.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(0, "2 3")))[0].Code, want)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/hold"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
@@ -17,6 +18,17 @@ type sharedStore struct {
 	k        *Keys
 	server   *keystore.Store
 	searches recent.Map[keys.Slot, int] // the number of failed searches; guarded by Keys.mu
+}
+
+// ErrStoreDown is a part of each error that comes from a shared store that is down or full.
+var ErrStoreDown = keystore.ErrDown
+
+// StoreOutage returns the last outage of the shared store. Ids in memory have none.
+func (k *Keys) StoreOutage() hold.Outage {
+	if k.Store == nil {
+		return hold.Outage{}
+	}
+	return keystore.OutageOf(k.Store)
 }
 
 func (s *sharedStore) open() error {

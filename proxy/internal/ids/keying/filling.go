@@ -6,8 +6,8 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 )
 
-// While the store may lack ids that are being read from their topic, a job waits before its lookup. It gives no error: some
-// clients have few retries, and an error would count as an outage of the store.
+// While the store may lack ids that are being read from their topic, a job waits before its lookup. It gives no error, since
+// some clients have few retries. The exception is a job that has waited for the store already; see outage.go.
 
 // mayWait reports whether the job has time left to wait. The store may lose its ids again and again.
 func (j *job) mayWait() bool {
@@ -20,9 +20,18 @@ func (j *job) mayWait() bool {
 
 func (j *job) mustWait() bool { return j.mayWait() && j.cfg.Keys.MustWait(j.kb) }
 
+// The pauses of a job that waits double from firstPoll to longestPoll.
+const (
+	firstPoll   = time.Millisecond
+	longestPoll = 50 * time.Millisecond
+)
+
 // awaitIDs returns when the job may look its ids up.
 func (j *job) awaitIDs() error {
-	for pause := time.Millisecond; j.mustWait(); pause = min(2*pause, 50*time.Millisecond) {
+	for pause := firstPoll; j.mustWait(); pause = min(2*pause, longestPoll) {
+		if j.isLateForIDs() {
+			return errLateForIDs
+		}
 		j.beginWait()
 		select {
 		case <-time.After(pause):

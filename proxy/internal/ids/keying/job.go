@@ -39,6 +39,8 @@ type job struct {
 	waitsSince time.Time // when it first waited for its topic's ids
 	attempt    *attempt  // nil unless others may wait for it
 
+	storeFailures int // how often a turn has found the shared store down
+
 	isInTurn bool         // it has a verdict whose end the store has not heard of
 	outcome  turn.Outcome // of the current turn
 

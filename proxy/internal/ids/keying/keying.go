@@ -78,12 +78,12 @@ type Step struct {
 	rules         ruleChooser
 	policyRefused map[[16]byte]bool // the topics whose cleanup.policy the client's own user may not see
 
-	claimFailed atomic.Bool // the last lookup has failed; see waitsForStore
-	jobCount    atomic.Uint64
-	mu          sync.Mutex
-	slotOwners  map[keys.Slot]*job // the running jobs, by the slots that they have reserved
-	refusing    refusing
-	askedEnds   recent.Map[uint32, uint32] // see neighbours; by the topic's handle
+	wasRefused atomic.Bool // see mustRefuseBehind
+	jobCount   atomic.Uint64
+	mu         sync.Mutex
+	slotOwners map[keys.Slot]*job // the running jobs, by the slots that they have reserved
+	refusing   refusing
+	askedEnds  recent.Map[uint32, uint32] // see neighbours; by the topic's handle
 }
 
 // Init prepares s for a client.

@@ -28,7 +28,9 @@ func (s *Step) lookUp(jobs ...*job) error {
 	}
 	defer s.awaitStore()()
 	unchecked, err := s.store.Prepare(s.client.Ctx, batches, func() {})
-	s.claimFailed.Store(err != nil)
+	if err == nil {
+		s.wasRefused.Store(false)
+	}
 	s.cfg.Stats.KeysUnchecked.Add(uint64(unchecked))
 	for _, j := range jobs {
 		j.noteClaimed()

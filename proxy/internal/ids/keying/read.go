@@ -127,7 +127,7 @@ func (s *Step) readBatch(p *step.Request, i int, kb *keyed.Batch) (isForFilter b
 		return false, err
 	}
 	defer got.Batch.Release()
-	if got.Declared == 0 && !p.Acks0 && s.waitsForStore() {
+	if got.Declared == 0 && !p.Acks0 && s.mustRefuseBehind() {
 		return false, errEarlierBatchRefused
 	}
 	if rule.RejectMissing && s.rejectMissing(b, kb, got.Lacking) {
@@ -188,9 +188,3 @@ func (j *job) readAgain(ctx context.Context, old *keyed.Batch, raw []byte, topic
 	j.setContent(kb, &got, compacted)
 	return kb, nil
 }
-
-var errEarlierBatchRefused = errors.New("earlier records with ids were refused, since the store is down")
-
-// waitsForStore reports whether the connection's last claim has failed, and the store is still down. A batch without
-// ids must not overtake the batches that were refused: the retry of an older value would undo a tombstone.
-func (s *Step) waitsForStore() bool { return s.claimFailed.Load() && s.cfg.Keys.Stats().StoreDown }

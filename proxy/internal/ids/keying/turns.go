@@ -55,7 +55,8 @@ var errNoProgress = errors.New("the turns of a batch do not end")
 // takeTurns decides on the job's batch. Unless it fails, each part then has its result, or goes back to the writer.
 func (j *job) takeTurns() error {
 	for range 2*len(j.kb.Records) + spareTurns {
-		if isOver, err := j.takeTurn(); isOver || err != nil {
+		isOver, err := j.takeTurn()
+		if err = j.outlastOutage(err); isOver || err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,229 @@
+package keys_test
+
+import (
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/wait"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// impatient makes batches wait only a moment for a store that is down.
+func impatient(c *proxy.Config) { c.GiveUp = time.Second }
+
+// awaitHeld waits until a batch waits for a store that is down.
+func awaitHeld(t *testing.T, r *Rig) {
+	t.Helper()
+	Eventually(t, "a batch waits", func() bool { return r.KeyStats().StoreDown && r.InFlight() > 0 })
+}
+
+// sendAll sends requests, and returns a function that waits for their error codes.
+func sendAll(c *Client, all ...*kmsg.ProduceRequest) (codes func() []int16) {
+	first := c.Next + 1
+	c.SendAtOnce(all)
+	return func() (got []int16) {
+		for i, req := range all {
+			got = append(got, AnswersOf(c.Receive(req, first+int32(i)))[0].Code)
+		}
+		return got
+	}
+}
+
+// One of the batches needs no store, and another has a known id.
+func TestBatchesWaitForTheStoreInTheirOrder(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	r := NewRig(t, Sharing(t, server), Patient)
+	c := r.Dial(t)
+	Expect(t, "with the store", c.Produce(rows("k=a#1"))[0].Code, 0)
+	server.Kill()
+	codes := sendAll(c, rows("k=b#2"), rows("j=c"), rows("k=a#1"), rows("k=d#3"))
+	awaitHeld(t, r)
+	Expect(t, "meanwhile", r.Values(t), "a")
+	server.Restart(t)
+	Expect(t, "codes", codes(), []int16{0, 0, 0, 0})
+	Expect(t, "values", r.Values(t), "abcd")
+}
+
+// breaking is a way to a store. It hangs up on the first command that matches, and on all others until it is mended.
+type breaking struct {
+	*redis.Server
+	matches  atomic.Pointer[func(command []string) bool]
+	isBroken atomic.Bool
+}
+
+func newBreaking(t *testing.T, server *redis.Server) *breaking {
+	b := new(breaking)
+	b.Server = &redis.Server{Addr: redis.Edit(t, server.Addr, func(_ int, command []string) []string {
+		if matches := b.matches.Load(); matches != nil && (*matches)(command) && b.matches.CompareAndSwap(matches, nil) {
+			b.isBroken.Store(true)
+		}
+		if b.isBroken.Load() {
+			return nil
+		}
+		return command
+	})}
+	return b
+}
+
+func (b *breaking) breakAt(text string) {
+	b.matches.Store(new(func(command []string) bool { return strings.Contains(strings.Join(command, " "), text) }))
+}
+
+// Another Oncegate has stored the id 1, and has left 2 pending. The store fails in the middle of a batch that repeats them.
+func TestEachCallWaitsForTheStore(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		command, batch, want string
+		lacksRead            bool
+	}{
+		"the claim":              {command: " nx get ", batch: "k=a#1 k=b#2 k=c#3", want: "abc"},
+		"the marks":              {command: "get oncegate:old:", batch: "k=a#1 k=b#2 k=c#3", want: "abc"},
+		"a slot's writers":       {command: "oncegate:slot:", batch: "k=b#2 k=c#3", want: "abc"},
+		"the summary of a claim": {command: "get oncegate:claim:", batch: "k=b#2", want: "ab", lacksRead: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := redis.Start(t)
+			way, broker := newBreaking(t, server), Guarded(t, Users()...)
+			login := upstream.SASL{Mechanism: upstream.Plain, User: "root", Password: upstream.FixedSecret("cherry")}
+			if c.lacksRead {
+				login.User, login.Password = "alice", upstream.FixedSecret("apple")
+			}
+			other := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, server))
+			r := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, way.Server), Patient)
+			Expect(t, "the stored id", other.Dial(t).Produce(rows("k=a#1"))[0].Code, 0)
+			broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
+			Expect(t, "the pending id", other.Dial(t).Produce(rows("k=b#2"))[0].Code, InDoubt)
+
+			way.breakAt(c.command)
+			codes := sendAll(r.Dial(t), rows(c.batch))
+			awaitHeld(t, r)
+			way.isBroken.Store(false)
+			Expect(t, "codes", codes(), []int16{0})
+			Expect(t, "values", r.Direct(t).As("root", "cherry").Values(), c.want)
+		})
+	}
+}
+
+// The store loses the claim of a batch that waits, and another Oncegate stores that id meanwhile.
+func TestIDsAreLookedUpAgainAfterTheWait(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	way := newBreaking(t, server)
+	r := NewRig(t, Sharing(t, way.Server), Patient)
+	c := r.Dial(t)
+	Expect(t, "first", c.Produce(rows("k=a#1"))[0].Code, 0)
+	way.breakAt("get oncegate:old:")
+	codes := sendAll(c, rows("k=a#1 j=b#2"))
+	awaitHeld(t, r)
+	server.Do(t, "flushall")
+	Expect(t, "the other one", podOn(t, r.Broker, Sharing(t, server)).Dial(t).Produce(rows("j=b#2"))[0].Code, 0)
+	way.isBroken.Store(false)
+	Expect(t, "codes", codes(), []int16{0})
+	Expect(t, "values", r.Values(t), "ab")
+}
+
+func TestALongOutageOfTheStoreGivesErrorsAtOnce(t *testing.T) {
+	t.Parallel()
+	const limit = 3 * time.Second
+	server := redis.Start(t)
+	r := NewRig(t, Sharing(t, server), func(c *proxy.Config) { c.GiveUp = limit })
+	c := r.Dial(t)
+	Expect(t, "with the store", c.Produce(rows("k=a#1"))[0].Code, 0)
+	began := time.Now()
+	server.Kill()
+	Expect(t, "the first batch", c.Produce(rows("k=b#2"))[0].Code, wire.RequestTimedOut)
+	Expect(t, "it has waited", time.Since(began) >= limit, true)
+	for range 2 * wait.Limit / limit { // if each waited, the test would take too long
+		Expect(t, "a later one", c.Produce(rows("k=b#2"))[0].Code, wire.RequestTimedOut)
+	}
+	Expect(t, "they have not waited", time.Since(began) < wait.Limit, true)
+}
+
+// The store passes each check of its health, and hangs up on each claim.
+func TestAStoreThatFlapsHoldsNoBatchForEver(t *testing.T) {
+	t.Parallel()
+	var claims atomic.Int32
+	way := redis.Edit(t, redis.Start(t).Addr, func(_ int, command []string) []string {
+		if redis.Claims(command) > 0 {
+			claims.Add(1)
+			return nil
+		}
+		return command
+	})
+	r := NewRig(t, behind(t, &redis.Limited{Addr: way}), func(c *proxy.Config) { c.GiveUp = 6 * time.Second })
+	Expect(t, "code", r.Dial(t).Produce(rows("k=a#1"))[0].Code, wire.RequestTimedOut)
+	Expect(t, "it has tried again", claims.Load() > 1, true)
+}
+
+// The store comes back empty, and Kafka sends no records. To go on would store the repeat.
+func TestTheWaitForTheStoreIncludesFilling(t *testing.T) {
+	t.Parallel()
+	before, server := NewRig(t), redis.Start(t)
+	stored(t, before, manyIDs(0, 1))
+	r := podOn(t, before.Broker, Sharing(t, server), filling, func(c *proxy.Config) { c.GiveUp = 5 * time.Second })
+	awaitWhole(t, r)
+	held, release := r.HoldOne(kmsg.Fetch)
+	defer release()
+	server.Kill()
+	codes := sendAll(r.Dial(t), ProduceRequest(9, -1, manyIDs(1, 1)))
+	awaitHeld(t, r)
+	server.Empty(t)
+	server.Restart(t)
+	<-held
+	Expect(t, "codes", codes(), []int16{wire.RequestTimedOut})
+	Expect(t, "log ends", r.Direct(t).Ends(2), []int64{1, 0})
+}
+
+// With these limits, a batch that waited would outlast the test.
+func TestWhoDoesNotWaitForTheStore(t *testing.T) {
+	t.Parallel()
+	start := func(t *testing.T) (*Rig, *redis.Server, *Client) {
+		t.Parallel()
+		server := redis.Start(t)
+		r := NewRig(t, Sharing(t, server), func(c *proxy.Config) { c.GiveUp = time.Hour })
+		c := r.Dial(t)
+		Expect(t, "with the store", c.Produce(rows("k=a#1"))[0].Code, 0)
+		return r, server, c
+	}
+	t.Run("it is full", func(t *testing.T) {
+		if redis.Chosen() == redis.Kvrocks {
+			t.Skip("it has no maxmemory")
+		}
+		_, server, c := start(t)
+		server.Do(t, "config", "set", "maxmemory", 1)
+		Expect(t, "code", c.Produce(rows("k=b#2"))[0].Code, wire.RequestTimedOut)
+	})
+	t.Run("a shutdown", func(t *testing.T) {
+		r, server, c := start(t)
+		server.Kill()
+		codes := sendAll(c, rows("k=b#2"))
+		awaitHeld(t, r)
+		var stopping sync.WaitGroup
+		defer stopping.Wait()
+		defer c.Conn.Close()
+		stopping.Go(func() { r.Shutdown(t.Context()) })
+		Expect(t, "codes", codes(), []int16{wire.RequestTimedOut})
+	})
+	t.Run("its client has left", func(t *testing.T) {
+		r, server, c := start(t)
+		server.Kill()
+		sendAll(c, rows("k=b#2"))
+		awaitHeld(t, r)
+		c.Conn.Close()
+		Eventually(t, "it is dropped", func() bool { return r.InFlight() == 0 })
+		server.Restart(t)
+		Expect(t, "a newer value", r.Dial(t).Produce(rows("k=c#3"))[0].Code, 0)
+		Expect(t, "values", r.Values(t), "ac")
+	})
+}
