@@ -44,6 +44,8 @@ func storeConfig(cfg *config.Config, log *zap.Logger) (shared keystore.Config, e
 		Bytes:     int64(cfg.IdempotencyBytes),
 		Log:       log,
 
+		LookupCounts: cfg.IdempotencyStoreDown == "forward",
+
 		SentinelUser:     store.Sentinel.User,
 		SentinelPassword: setup.Secret(store.Sentinel.Password, store.Sentinel.PasswordFile),
 	}

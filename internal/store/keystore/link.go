@@ -68,7 +68,7 @@ func (s *backend) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 
 func (s *backend) connect(ctx context.Context, addr string) (l *link, err error) {
 	defer func() { s.patience.noteError(err) }()
-	socket, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	socket, err := s.names.Dial(ctx, &net.Dialer{Timeout: s.timeout()}, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -92,6 +92,8 @@ func (s *backend) handshake(ctx context.Context, plain net.Conn, addr string) (n
 	}
 	cfg = cfg.Clone()
 	cfg.ServerName = cmp.Or(cfg.ServerName, host)
+	ctx, cancel := context.WithTimeout(ctx, s.timeout())
+	defer cancel()
 	conn := tls.Client(plain, cfg)
 	return conn, conn.HandshakeContext(ctx)
 }

@@ -38,7 +38,7 @@ func (s *backend) noteDown(err error) error {
 		}
 	}
 	s.outage.mu.Unlock()
-	s.dropConnections()
+	s.dropConnectionsAfter(err)
 	s.lanes.noteDown()
 	if !wasDown {
 		notice.StoreFailed.Log(s.cfg.Log, zap.Strings("IDEMPOTENCY_STORE", s.cfg.Addresses), zap.Error(err))

@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/socket/names"
 )
 
 // A machine that has vanished neither answers nor refuses. The client library gives its question to a Sentinel, or to
@@ -58,7 +60,7 @@ func (s *silences) isSilent(addr string) bool {
 // noteError records that a server is silent, if a wait that began at a time has ended with a timeout.
 func (s *silences) noteError(addr string, began time.Time, err error) {
 	// After a short wait, the caller had used up its time elsewhere.
-	if !isTimeout(err) || time.Since(began) < s.timeout/2 {
+	if !isTimeout(err) || names.IsLookupError(err) || time.Since(began) < s.timeout/2 {
 		return
 	}
 	s.mu.Lock()

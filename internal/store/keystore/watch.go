@@ -78,6 +78,7 @@ func parseInfo(text string) map[string]string {
 // checkHealth checks all masters, and sends the pending updates. The store counts as down until each of
 // its masters accepts writes.
 func (s *backend) checkHealth(ctx context.Context) {
+	s.leaveFormerAddresses()
 	err := s.watch(ctx)
 	hasSwitched := s.adoptCluster(ctx)
 	if hasSwitched {
@@ -124,7 +125,11 @@ func (s *backend) findMasters(ctx context.Context) error {
 	if !ok {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*s.timeout()) // the first node that is asked may hang
+	limit := 3 * s.timeout()       // the first node that is asked may hang
+	if s.masterCount.Load() == 0 { // the nodes' names have no last answer yet
+		limit += s.lookupTime()
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var mu sync.Mutex
 	unassigned := make(map[*redis.Client]bool)
@@ -189,7 +194,7 @@ func (s *backend) check(ctx context.Context, sh *shard) error {
 		if err == nil && (isCluster || !sh.isFormerMaster) {
 			return nil
 		}
-		s.dropConnections()
+		s.dropConnectionsAfter(err)
 		sh.disconnect()
 		if !wasConnected || ctx.Err() != nil || isTimeout(err) {
 			return err

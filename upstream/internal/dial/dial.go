@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/config/certs"
+	"github.com/oncegate/oncegate/internal/socket/names"
 	"github.com/oncegate/oncegate/upstream/internal/sasl"
 )
 
@@ -132,10 +133,13 @@ func (d *Dialer) Connect(ctx context.Context, addr string) (net.Conn, error) {
 	return tlsConn, nil
 }
 
+// hosts has the last answer for each broker's name.
+var hosts names.Dialer
+
 // TCP connects to an address.
 func TCP(ctx context.Context, addr string) (net.Conn, error) {
 	// If a broker disappears without closing the connection, that is noticed after half a
 	// minute.
 	dialer := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}}
-	return dialer.DialContext(ctx, "tcp", addr)
+	return hosts.Dial(ctx, &dialer, addr)
 }

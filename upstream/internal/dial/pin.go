@@ -9,13 +9,13 @@ import (
 	"strconv"
 )
 
-// LeadsTo reports whether addr (host:port) resolves to an IP address and port now.
+// LeadsTo reports whether addr (host:port) resolves to an IP address and port, by the newest answer of a name server.
 func LeadsTo(ctx context.Context, addr string, to netip.AddrPort) bool {
 	host, port, _ := net.SplitHostPort(addr)
 	if port != strconv.Itoa(int(to.Port())) {
 		return false
 	}
-	all, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	all, _ := hosts.Resolve(ctx, host)
 	return slices.ContainsFunc(all, func(ip netip.Addr) bool { return ip.Unmap() == to.Addr() })
 }
 
