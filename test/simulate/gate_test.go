@@ -163,6 +163,7 @@ func (w *world) keyConfig(g *gate, again bool, log *zap.Logger) keyed.Config {
 		if err != nil {
 			w.violate("opening the shared store: %v", err)
 		}
+		w.store.users = append(w.store.users, cfg.Store)
 	case again && !w.plan.journal:
 		w.memoryLost()
 	}

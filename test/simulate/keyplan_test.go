@@ -113,6 +113,10 @@ func (place keyPlace) plan(seed uint64) plan {
 		}
 		p.faults = append(p.faults, f)
 	}
+	if place == inStore && r.IntN(3) == 0 {
+		late := pick(r, 3*time.Second, 4500*time.Millisecond, 8*time.Second)
+		p.faults = append(p.faults, fault{moment: claimed, nth: 1 + r.IntN(1+requests/2), action: lateStore, time: late})
+	}
 	return p
 }
 

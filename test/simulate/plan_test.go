@@ -155,6 +155,7 @@ const (
 	refuseLetters
 	rewindStore
 	loseAppend
+	lateStore
 	actions
 )
 
@@ -167,6 +168,7 @@ var actionNames = [actions]string{
 	"each partition gets the next broker as its leader", "a broker hands its partitions over, stops and starts again",
 	"the dead-letter topic refuses all letters",
 	"a replica that is behind replaces the store, and a proxy is killed", "a batch lies above the high watermark, and vanishes",
+	"a relay holds the store's commands until they time out, and delivers them",
 }
 
 // fault strikes at the nth occurrence of a moment. If nth is 0, it strikes at the first one from a time on.
@@ -192,7 +194,7 @@ func (f fault) String() string {
 		s += fmt.Sprintf(" of %v", f.time)
 	case stallStore, refuseLetters:
 		s += fmt.Sprintf(" for %v", f.time)
-	case restartBroker, rollBroker, killProxy, drainProxy, restartStore, emptyStore, rewindStore, loseAppend:
+	case restartBroker, rollBroker, killProxy, drainProxy, restartStore, emptyStore, rewindStore, loseAppend, lateStore:
 		s += fmt.Sprintf(" after %v", f.time)
 	case refuse, failAfter:
 		s += fmt.Sprintf(", code %d", f.code)

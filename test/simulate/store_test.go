@@ -18,6 +18,7 @@ import (
 	"github.com/alicebob/miniredis/v2/proto"
 	"github.com/alicebob/miniredis/v2/server"
 
+	"github.com/oncegate/oncegate/internal/store/keystore"
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
@@ -36,11 +37,14 @@ type store struct {
 	history []ranAt // since it was last emptied
 	down    bool
 	stalled time.Duration // until when no command runs
-	written []*pipeline   // since the last call of collect
+	held    time.Duration // until when a relay holds the commands that are written; see lateStore
+	heldFor time.Duration
+	written []*pipeline // since the last call of collect
 
 	// Only the simulation's goroutine uses these:
-	sent     map[int]int   // number of pipelines, by gate
-	troubled time.Duration // until when an Oncegate may take the store to be down
+	sent     map[int]int       // number of pipelines, by gate
+	users    []*keystore.Store // of all gates so far
+	troubled time.Duration     // until when an Oncegate may take the store to be down
 }
 
 // storeConn is a connection from the proxy to the store.
@@ -57,6 +61,7 @@ type storeConn struct {
 type pipeline struct {
 	on       *storeConn
 	commands [][]string
+	lateBy   time.Duration // it arrives so much later, even if its connection has ended by then
 }
 
 // newStore must be called outside the bubble, since miniredis waits on a real socket. Nobody
@@ -132,7 +137,10 @@ func (c *storeConn) Write(b []byte) (int, error) {
 	s := c.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if claims, news := p.count(); claims+news > 0 || s.w.now() < s.stalled {
+	if s.w.now() < s.held {
+		p.lateBy = s.heldFor
+	}
+	if claims, news := p.count(); claims+news > 0 || s.w.now() < s.stalled || p.lateBy > 0 {
 		s.written = append(s.written, p)
 		c.net.poke()
 	} else {
@@ -214,7 +222,7 @@ func (s *store) collect() {
 // carry brings a pipeline to the store, and its answers back. The store runs it even if the proxy has
 // stopped waiting for it. It runs one command at a time, so other pipelines can come in between.
 func (s *store) carry(p *pipeline, name string) {
-	w, c, away := s.w, p.on, s.w.plan.setting.store
+	w, c, away, starts := s.w, p.on, s.w.plan.setting.store, s.starts
 	claims, news := p.count()
 	moment := func(m moment) (delay time.Duration) {
 		if claims+news > 0 {
@@ -233,7 +241,7 @@ func (s *store) carry(p *pipeline, name string) {
 			w.after(wait, func() { step(commands, then) })
 			return
 		}
-		if c.gone {
+		if c.gone && (p.lateBy == 0 || s.starts != starts) { // a restart ends the relay's connections, too
 			return
 		}
 		s.mu.Lock()
@@ -248,7 +256,7 @@ func (s *store) carry(p *pipeline, name string) {
 		w.after(w.travel(away, name, "answer")+moment(claimed), func() { c.arrive(answers) })
 	}
 	k := int(w.hash(name, "part") % uint64(len(p.commands)))
-	w.after(w.travel(away, name), func() {
+	w.after(w.travel(away, name)+p.lateBy, func() {
 		step(p.commands[:k], func() {
 			w.after(w.travel(nearby, name, "rest")/4+moment(claiming), func() { step(p.commands[k:], answer) })
 		})
@@ -267,6 +275,10 @@ func (s *store) strike(f fault, on *conn) {
 	defer s.mu.Unlock()
 	if f.action == stallStore {
 		s.stalled = max(s.stalled, w.now()+f.time)
+		return
+	}
+	if f.action == lateStore {
+		s.held, s.heldFor = w.now()+holding, f.time
 		return
 	}
 	if s.down {
@@ -297,6 +309,9 @@ func (s *store) strike(f fault, on *conn) {
 	})
 }
 
+// holding is how long a relay holds commands. Each Oncegate sends a heartbeat in that time.
+const holding = 1100 * time.Millisecond
+
 // noticing is longer than an Oncegate needs to notice that the store is back.
 const noticing = 5 * time.Second
 
@@ -305,5 +320,12 @@ func (s *store) trouble(d time.Duration) {
 	s.troubled = max(s.troubled, s.w.now()+d+noticing)
 	if s.w.plan.keys.forward {
 		s.w.keysUnchecked()
+	}
+}
+
+// checkAlarms reports a violation if a store that has never stopped is said to have lost data.
+func (s *store) checkAlarms() {
+	if s.starts == 0 && slices.ContainsFunc(s.users, func(u *keystore.Store) bool { return u.Stats().Losses > 0 }) {
+		s.w.violate("the store has lost nothing, but an Oncegate says that it has")
 	}
 }

@@ -113,7 +113,7 @@ func (w *world) do(f fault, at where, s *strike) {
 		if !w.direct {
 			w.restartProxy(w.siteOf(at.conn), f)
 		}
-	case cutStore, stallStore, restartStore, emptyStore:
+	case cutStore, stallStore, restartStore, emptyStore, lateStore:
 		if w.store != nil {
 			w.store.strike(f, at.conn)
 		}

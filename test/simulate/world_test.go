@@ -188,6 +188,9 @@ func (w *world) run() {
 	w.until(end, func() bool { return len(w.found) > 0 && w.bug == noBug })
 	w.until(limit, func() bool { return len(w.found) > 0 || !w.hasStreams() || w.book.complete() })
 	w.finishTrial()
+	if w.store != nil {
+		w.store.checkAlarms()
+	}
 	w.over = true
 	w.until(w.now()+time.Minute, func() bool { return !slices.ContainsFunc(w.sites, func(s *site) bool { return s.restarting }) })
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
