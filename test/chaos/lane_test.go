@@ -183,5 +183,10 @@ func fetch() error {
 	if err := kafka.Fetch(kafka.V44); err != nil {
 		return err
 	}
+	for _, l := range reordering {
+		if _, err := l.Installed(); err != nil {
+			return err
+		}
+	}
 	return java.Fetch()
 }

@@ -19,7 +19,7 @@
 //
 // Some programs can log in. They use SASL PLAIN if the variables SASL_USER and SASL_PASSWORD are set.
 // Those of librdkafka, kafka-go, kafkajs and Java give each record the time in TIMESTAMP, in
-// milliseconds, if that is set.
+// milliseconds, if that is set. Those of Java, librdkafka, sarama and kafka-python give it the key in RECORD_KEY.
 //
 // Not all programs have click. With it, each worker opens a producer with the library's
 // default settings and client id, but without idempotence. It sends the message "click" to
@@ -72,6 +72,12 @@ func (l Library) As(user, password string) Library {
 // At returns the library with a program that gives all records this time.
 func (l Library) At(t time.Time) Library {
 	l.env = append(slices.Clip(l.env), fmt.Sprint("TIMESTAMP=", t.UnixMilli()))
+	return l
+}
+
+// WithKey returns the library with a program that gives all records this key.
+func (l Library) WithKey(key string) Library {
+	l.env = append(slices.Clip(l.env), "RECORD_KEY="+key)
 	return l
 }
 

@@ -76,7 +76,7 @@ public final class Client {
                 int blank = line.indexOf(' ');
                 String value = line.substring(blank + 1);
                 String seq = value.substring(value.indexOf(':') + 1);
-                producer.send(new ProducerRecord<>(topic, Integer.valueOf(line.substring(0, blank)), timestamp, null, value), (m, e) ->
+                producer.send(new ProducerRecord<>(topic, Integer.valueOf(line.substring(0, blank)), timestamp, System.getenv("RECORD_KEY"), value), (m, e) ->
                         System.out.println(e == null ? "ack " + seq + " " + m.partition() + " " + m.offset() : "error " + seq + " " + e));
             }
             producer.flush();

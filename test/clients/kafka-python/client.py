@@ -1,5 +1,6 @@
 """kafka-python; the contract is in clients.go."""
 
+import os
 import sys
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition, __version__
@@ -24,9 +25,10 @@ def produce(bootstrap, topic, client, idempotent, codec):
         future.add_callback(lambda m: print("ack", seq, m.partition, m.offset, flush=True))
         future.add_errback(lambda e: print("error", seq, repr(e), flush=True))
 
+    key = os.environb.get(b"RECORD_KEY")
     for line in sys.stdin:
         partition, value = line.split()
-        report(value.split(":")[1], producer.send(topic, value.encode(), partition=int(partition)))
+        report(value.split(":")[1], producer.send(topic, value.encode(), key=key, partition=int(partition)))
     producer.flush()
     producer.close()
 

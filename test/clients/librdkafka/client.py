@@ -62,9 +62,11 @@ def produce(bootstrap, topic, client, idempotent, codec):
     server = threading.Thread(target=serve)
     server.start()
     timestamp = int(os.environ.get("TIMESTAMP", "0"))  # 0 means now
+    key = os.environ.get("RECORD_KEY")
     for line in sys.stdin:
         partition, value = line.split()
-        producer.produce(topic, value=value, partition=int(partition), timestamp=timestamp, on_delivery=report(value.split(":")[1]))
+        on_delivery = report(value.split(":")[1])
+        producer.produce(topic, key=key, value=value, partition=int(partition), timestamp=timestamp, on_delivery=on_delivery)
     ended.set()
     server.join()
     producer.flush(180)

@@ -2,6 +2,7 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -60,10 +61,14 @@ func produce(j lines.Job) error {
 			unanswered.Done()
 		}
 	})
+	var key sarama.Encoder
+	if text, isSet := os.LookupEnv("RECORD_KEY"); isSet {
+		key = sarama.StringEncoder(text)
+	}
 	err = lines.Each(func(r lines.Record) {
 		unanswered.Add(1)
 		// With its own time, a message is the same in every attempt.
-		client.Input() <- &sarama.ProducerMessage{Topic: j.Topic, Partition: r.Partition, Value: sarama.ByteEncoder(r.Value), Timestamp: time.Now(), Metadata: r}
+		client.Input() <- &sarama.ProducerMessage{Topic: j.Topic, Partition: r.Partition, Key: key, Value: sarama.ByteEncoder(r.Value), Timestamp: time.Now(), Metadata: r}
 	})
 	unanswered.Wait() // a producer that is being closed refuses its own retries
 	client.AsyncClose()
