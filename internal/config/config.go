@@ -13,7 +13,7 @@ type Config struct {
 	UpstreamBrokers     Addresses     `env:"UPSTREAM_BROKERS" doc:"bootstrap addresses of the Kafka cluster; required, here or in UPSTREAM_PROPERTIES_FILE"`
 	UpstreamProperties  File          `env:"UPSTREAM_PROPERTIES_FILE" doc:"a client.properties of Java or librdkafka, for the brokers, TLS and the login; variables override it"`
 	UpstreamDialTimeout time.Duration `env:"UPSTREAM_DIAL_TIMEOUT" envDefault:"10s" doc:"how long one connection attempt may take, TLS and SASL included"`
-	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"how long Oncegate keeps trying when [a broker fails](#when-oncegate-gives-up)"`
+	UpstreamGiveUp      time.Duration `env:"UPSTREAM_GIVE_UP" envDefault:"25s" doc:"how long Oncegate keeps trying when [a broker or the shared store fails](#when-oncegate-gives-up)"`
 	UpstreamRefresh     time.Duration `env:"UPSTREAM_REFRESH" envDefault:"30s" doc:"how often Oncegate asks for the cluster's brokers, leaders and topic ids"`
 	UpstreamIdempotence Choice        `env:"UPSTREAM_IDEMPOTENCE" envDefault:"auto" accept:"auto,broker,none" doc:"none: Kafka has [no idempotent producers](../hosted.md#kafka-without-idempotence), so Oncegate checks sequence numbers itself; broker: Kafka has them; auto: Oncegate finds out"`
 	UpstreamAmbiguous   Choice        `env:"UPSTREAM_AMBIGUOUS" envDefault:"resend" accept:"resend,fail" doc:"what Oncegate does if Kafka has no idempotence, and a search can't show whether a batch is stored. resend: write it again, perhaps twice; fail: give the client a final error"`
@@ -93,7 +93,7 @@ type Config struct {
 	IdempotencyDeliveryHeaders match.Deliveries `env:"IDEMPOTENCY_DELIVERY_HEADERS" unset:"only those of well-known frameworks" doc:"further headers that mark a new delivery of a message, such as a retry counter; they are part of its [id](rules.md)"`
 
 	IdempotencyStore                   KeyStore `env:"IDEMPOTENCY_STORE" unset:"memory" doc:"a server that speaks the Redis protocol, for several Oncegates that [share their ids](../operating.md#the-shared-store)"`
-	IdempotencyStoreDown               Choice   `env:"IDEMPOTENCY_STORE_DOWN" envDefault:"reject" accept:"reject,forward" doc:"what happens while IDEMPOTENCY_STORE can't be used. reject: clients get a retriable error; forward: messages are stored without a check of their ids"`
+	IdempotencyStoreDown               Choice   `env:"IDEMPOTENCY_STORE_DOWN" envDefault:"reject" accept:"reject,forward" doc:"what happens while IDEMPOTENCY_STORE can't be used. reject: writes wait for it, and then get a retriable error; forward: messages are stored without a check of their ids"`
 	IdempotencyStoreUser               string   `env:"IDEMPOTENCY_STORE_USER" unset:"the default user" doc:"the user for IDEMPOTENCY_STORE"`
 	IdempotencyStorePassword           Secret   `env:"IDEMPOTENCY_STORE_PASSWORD" doc:"the password of IDEMPOTENCY_STORE_USER"`
 	IdempotencyStorePasswordFile       File     `env:"IDEMPOTENCY_STORE_PASSWORD_FILE" doc:"a file that holds IDEMPOTENCY_STORE_PASSWORD; read for each connection"`
