@@ -29,6 +29,11 @@ func (t Topics) Has(topic string) (named bool) {
 	return named
 }
 
+// HasByName reports whether the list has a topic by its very name, and not only by a pattern.
+func (t Topics) HasByName(topic string) bool {
+	return !strings.Contains(topic, "*") && slices.Contains(t.Named(), topic) && t.Has(topic)
+}
+
 // Named returns the names and patterns that do not exclude.
 func (t Topics) Named() []string {
 	named, _ := t.split()

@@ -13,16 +13,17 @@ const (
 	// a topic is over sooner, and a monitor asks less often.
 	insistsAfter = 10 * time.Second
 	asksEach     = 10 * time.Second
-	// maxBystanders limits the clients that are known to do other things than write.
-	maxBystanders = 4096
+	// maxInSet limits a clientSet.
+	maxInSet = 4096
 )
 
 // Interest says how likely it is that a client wants to write to a topic for which it asks.
 type Interest uint8
 
 const (
-	Unlikely Interest = iota // only a failed write would show it
-	Possible                 // unless the client is a bystander
+	Unlikely     Interest = iota // only a failed write would show it
+	Possible                     // unless the client is a bystander
+	UntilSuccess                 // unless a write of the client has succeeded, on any connection and to any topic
 	Likely
 )
 
@@ -35,11 +36,23 @@ func (all *Failures) Bar(to Target, code int16, interest Interest, now time.Time
 	to = to.topicOnly()
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	hasFailed := now.Sub(all.topics[to].lastError) <= failingFor || all.known[to].goesOn(now)
-	maySuffer := interest == Likely || interest == Possible && !all.bystanders[to.clientOnly()]
-	if hasFailed || maySuffer && all.insists(to, now) {
-		all.fail(to, Failure{Code: code, Last: now, Barred: true})
+	before := all.known[to]
+	// A guess goes on only while its reason does.
+	hasFailed := now.Sub(all.topics[to].lastError) <= failingFor || before.goesOn(now) && !before.isGuess
+	if hasFailed || all.wantsToWrite(to, interest) && (before.goesOn(now) || all.insists(to, now)) {
+		all.fail(to, Failure{Code: code, Last: now, Barred: true, isGuess: !hasFailed})
 	}
+}
+
+// wantsToWrite adds what the client's other connections have shown to the interest of one. The caller holds mu.
+func (all *Failures) wantsToWrite(to Target, interest Interest) bool {
+	switch interest {
+	case Possible:
+		return !all.bystanders[to.clientOnly()]
+	case UntilSuccess:
+		return !all.writers[to.clientOnly()]
+	}
+	return interest == Likely
 }
 
 // insists records a question, and reports whether the client has now asked for long enough. The caller holds mu.
@@ -79,14 +92,29 @@ func (all *Failures) Admit(to Target) {
 func (all *Failures) NoteBystander(client Target) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.bystanders == nil {
-		all.bystanders = make(map[Target]bool)
+	all.bystanders.add(client)
+}
+
+// NoteWriter records that a write of a client has succeeded.
+func (all *Failures) NoteWriter(client Target) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.writers.add(client)
+}
+
+// clientSet has up to maxInSet clients, by clientOnly.
+type clientSet map[Target]bool
+
+func (set *clientSet) add(client Target) {
+	client = client.clientOnly()
+	if *set == nil {
+		*set = make(clientSet)
 	}
-	for other := range all.bystanders { // any will do
-		if len(all.bystanders) < maxBystanders {
+	if len(*set) == maxInSet && !(*set)[client] {
+		for other := range *set { // any will do
+			delete(*set, other)
 			break
 		}
-		delete(all.bystanders, other)
 	}
-	all.bystanders[client.clientOnly()] = true
+	(*set)[client] = true
 }

@@ -1,6 +1,7 @@
 package counts
 
 import (
+	"strconv"
 	"testing"
 	"time"
 )
@@ -20,6 +21,7 @@ func TestWhoIsBarred(t *testing.T) {
 	start, to := time.Now(), Target{Client: "shop", Topic: "a"}
 	for name, c := range map[string]struct {
 		hasFailed, isBystander bool
+		hasWritten             bool
 		interest               Interest
 		each, lasts            time.Duration
 		failing                bool
@@ -30,6 +32,9 @@ func TestWhoIsBarred(t *testing.T) {
 		"a consumer":                      {isBystander: true, interest: Possible, each: time.Second, lasts: time.Minute},
 		"a producer that has finished":    {each: time.Second, lasts: time.Minute},
 		"a topic that is being created":   {interest: Likely, each: time.Second, lasts: 5 * time.Second},
+		"a misspelt topic":                {interest: UntilSuccess, each: time.Second, lasts: time.Minute, failing: true},
+		"a producer's former topic":       {hasWritten: true, interest: UntilSuccess, each: time.Second, lasts: time.Minute},
+		"a producer's current topic":      {hasWritten: true, hasFailed: true, interest: UntilSuccess, each: time.Second, lasts: 5 * time.Minute, failing: true},
 		"a monitor":                       {interest: Possible, each: 15 * time.Second, lasts: 5 * time.Minute},
 	} {
 		var all Failures
@@ -38,6 +43,9 @@ func TestWhoIsBarred(t *testing.T) {
 		}
 		if c.isBystander {
 			all.NoteBystander(to)
+		}
+		if c.hasWritten {
+			all.NoteWriter(Target{Client: to.Client, Topic: "other"})
 		}
 		end := start.Add(c.lasts)
 		for now := start; !now.After(end); now = now.Add(c.each) {
@@ -49,6 +57,39 @@ func TestWhoIsBarred(t *testing.T) {
 		}
 		if isFailing(&all, end.Add(failingFor+time.Second)) {
 			t.Errorf("%s: it outlasts its client", name)
+		}
+	}
+}
+
+func TestAGuessEndsWithItsReason(t *testing.T) {
+	t.Parallel()
+	var all Failures
+	now, to := time.Now(), Target{Client: "shop", Topic: "a"}
+	failsAfterAsking := func() bool {
+		for range 2 * failingFor / time.Second {
+			now = now.Add(time.Second)
+			all.Bar(to, 1, UntilSuccess, now)
+		}
+		return isFailing(&all, now)
+	}
+	if !failsAfterAsking() {
+		t.Error("a producer without any success does not count")
+	}
+	all.NoteWriter(to)
+	if failsAfterAsking() {
+		t.Errorf("it still counts after a success: %+v", all.All())
+	}
+}
+
+func TestTheWritersAreLimited(t *testing.T) {
+	t.Parallel()
+	var all Failures
+	for n := range 2 * maxInSet {
+		client := Target{Client: strconv.Itoa(n)}
+		all.NoteWriter(client)
+		all.NoteWriter(client)
+		if !all.writers[client] || len(all.writers) != min(n+1, maxInSet) {
+			t.Fatalf("client %d: known %t, among %d", n, all.writers[client], len(all.writers))
 		}
 	}
 }

@@ -31,6 +31,7 @@ type Failure struct {
 	// Barred says that the error is from Metadata, and concerns the whole topic; see Bar.
 	Barred bool
 
+	isGuess   bool          // it is Barred, and follows no failed write
 	began     time.Time     // like Since, but a pause does not end it
 	pause     time.Duration // the longest between two errors since then
 	confirmed time.Time     // see Confirm
@@ -84,7 +85,8 @@ type Failures struct {
 	known      map[Target]Failure
 	topics     map[Target]topicErrors // by topicOnly
 	asking     map[Target]asking      // by topicOnly
-	bystanders map[Target]bool        // by clientOnly
+	bystanders clientSet
+	writers    clientSet // a write of theirs has succeeded
 }
 
 // topicErrors sums up the errors for a client's batches on all partitions of a topic.

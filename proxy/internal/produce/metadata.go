@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
 )
@@ -21,6 +22,7 @@ func (s *Pipeline) NoteRequest(key, version int16, body []byte) {
 	switch kmsg.Key(key) {
 	case kmsg.InitProducerID:
 		s.isProducer.Store(true)
+		s.askedForID.Store(true)
 		return
 	case kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry:
 		return
@@ -84,16 +86,22 @@ func (s *Pipeline) interestIn(topic string, code int16) counts.Interest {
 	if code == wire.TopicAuthorizationFailed || code == wire.LeaderNotAvailable {
 		return interest
 	}
-	// The topic is missing, which is often meant to be. Admin clients wait for topics, and a producer still asks for one that
-	// was deleted after its last write.
-	if s.cfg.Keys != nil {
-		if rule := s.cfg.Keys.Rules().Of(topic); rule != nil && rule.Enforced() {
-			return interest
-		}
-	}
-	hasExisted := s.client.Topics.Known([]byte(topic), [16]byte{}) != 0
-	if interest == counts.Likely && !hasExisted {
+	// The topic is missing, which is often meant to be. Consumers and health checks wait for topics, and a producer still asks
+	// for one that was deleted after its last write.
+	switch {
+	case s.isNamedByRule(topic):
 		return interest
+	case s.askedForID.Load() && s.succeededAt.Load() == 0:
+		return counts.UntilSuccess
 	}
 	return counts.Unlikely
+}
+
+// isNamedByRule reports whether an enforced rule says that a topic should exist. A pattern does not say that.
+func (s *Pipeline) isNamedByRule(topic string) bool {
+	if s.cfg.Keys == nil {
+		return false
+	}
+	rule := s.cfg.Keys.Rules().Of(topic)
+	return rule != nil && rule.Enforced() && match.Topics(rule.Topics).HasByName(topic)
 }

@@ -12,11 +12,14 @@ import (
 const maxTopicName = 256
 
 // noteOutcome tells the status page what the client gets for batch i. isLocal says that the code is Oncegate's
-// own. While nothing fails, a success only reads two flags.
+// own. While nothing fails, most successes take no lock.
 func (s *Pipeline) noteOutcome(p *step.Request, i int, topic []byte, id [16]byte, code int16, isLocal bool) {
 	failures := &s.client.Counts().Failures
 	anyFailing := failures.NoteAnswer()
 	isStored := code == wire.None || code == wire.DuplicateSequenceNumber
+	if isStored {
+		s.noteWriter()
+	}
 	if isStored && !anyFailing {
 		return
 	}
@@ -30,4 +33,14 @@ func (s *Pipeline) noteOutcome(p *step.Request, i int, topic []byte, id [16]byte
 	now := time.Now()
 	failures.Fail(to, counts.Failure{Code: code, Local: isLocal, Idempotent: b.Tracked.Link != 0, Last: now})
 	s.cfg.Receipts.Watch.Resent.NoteFailure(s.client.Digest(), now.UnixMilli())
+}
+
+// noteWriter tells the client's other connections that a write has succeeded. It says so again at each tick of the clock, since
+// a full list of writers forgets some.
+func (s *Pipeline) noteWriter() {
+	now := s.cfg.Clock.Seconds() + 1
+	if s.succeededAt.Load() != now {
+		s.succeededAt.Store(now)
+		s.client.Counts().Failures.NoteWriter(counts.Target{Client: s.client.Name(), Host: s.client.Host})
+	}
 }

@@ -108,7 +108,9 @@ type Pipeline struct {
 	unprotected atomic.Uint32 // why the last request was forwarded without protection, as a roster.How; 0 if it was protected
 
 	// What the connection has been used for; see NoteRequest. A bystander reads or manages topics.
-	isProducer, isBystander atomic.Bool
+	isProducer, askedForID, isBystander atomic.Bool
+	// succeededAt is 1 plus the clock's Seconds when a write last succeeded, or 0 if none has.
+	succeededAt atomic.Uint32
 }
 
 // Rewriter replaces the brokers' addresses in a Produce response.

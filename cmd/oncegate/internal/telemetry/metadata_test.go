@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -8,8 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/kit/raw"
 )
 
@@ -42,6 +45,54 @@ func TestWritesFailWhileMetadataBarsAProducer(t *testing.T) {
 	r.ask(shop, about)
 	if s := r.state(""); s.Verdict.Level != notice.Protected {
 		t.Errorf("the topic is there, but the page has %+v", s.Notices)
+	}
+}
+
+func TestWhenAMissingTopicMeansThatWritesFail(t *testing.T) {
+	t.Parallel()
+	r := newPageWith(t, keyed.Rule{Topics: "shop-*,refunds", By: records.ByParts, Parts: "json:id"})
+	type asker struct {
+		conn  *raw.Conn
+		topic string
+	}
+	var all []asker
+	asks := func(client, topic string) *raw.Conn {
+		all = append(all, asker{r.dial(client), topic})
+		return all[len(all)-1].conn
+	}
+	asks("probe", "shop-refunds")
+	asks("probe with a pattern for a name", "shop-*")
+	r.produce(asks("plain", "january"), batch(-1, 0, "a"))
+	idempotent := asks("idempotent", "january")
+	r.produce(idempotent, batch(r.producerID(idempotent), 0, "b"))
+	id := r.producerID(asks("two connections", "january"))
+	r.produce(r.dial("two connections"), batch(id, 0, "c"))
+	r.ask(asks("consumer", "refunds"), &kmsg.FindCoordinatorRequest{CoordinatorKey: "group"})
+
+	// These ask last. So once they fail, the others have asked for long enough, too.
+	asks("named by a rule", "refunds")
+	r.producerID(asks("misspelt", "ordres"))
+	refused := batch(-1, 0, "d")
+	refused.Topic = "february"
+	r.produce(asks("refused", refused.Topic), refused)
+	want := []string{"misspelt", "named by a rule", "refused"}
+
+	var failing []string
+	r.eventually("three clients fail", func() bool {
+		for _, a := range all {
+			r.ask(a.conn, &kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: &a.topic}}})
+		}
+		failing = nil
+		for to, f := range r.proxy.Stats().Messages.Failures.All() {
+			if f.Barred {
+				failing = append(failing, to.Client)
+			}
+		}
+		return !slices.ContainsFunc(want, func(client string) bool { return !slices.Contains(failing, client) })
+	})
+	slices.Sort(failing)
+	if !slices.Equal(failing, want) {
+		t.Errorf("the writes of %q fail", failing)
 	}
 }
 
