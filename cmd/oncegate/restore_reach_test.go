@@ -103,16 +103,48 @@ func TestToolsReadOnlyWhatARecentConflictNeeds(t *testing.T) {
 		{findPayments + "--id a --since 2h", []string{"1 stored, 1 skipped, 1 missing", "Later messages with equal compared parts: 1"}},
 		{listConflicts + " --since 2h", []string{"stored at 0/2000", "Later messages with equal compared parts: 1", "!may be gone", "not selected by --id or --since: 1\n"}},
 		{restoreLetter + "0/1 --dry-run", []string{"stored at 0/2000", "would be put back into payments: 1"}},
-		{restoreLetter + "0/1", []string{"put back into payments: 1", "open conflicts of payments: 0"}},
-		{restoreLetter + "0/1", []string{"is in the topic already"}},
+		{restoreLetter + "0/1 --dismiss", []string{"open conflicts of payments: 0", "!Not read"}},
+		{restoreLetter + "0/1 --reopen", []string{"open conflicts of payments: 1", "!Not read"}},
 	} {
 		if lowest, isRepeated := l.run(c.line, 0, c.says...); lowest < oldPayments-1 || isRepeated {
 			t.Errorf("%s has read from offset %d; twice: %t", c.line, lowest, isRepeated)
 		}
 	}
-	for _, line := range []string{restorePayments + "--by json:id --dry-run --since 2h", listConflicts} {
-		if lowest, isRepeated := l.run(line, 0); lowest != 0 || isRepeated {
+	for _, line := range []string{restoreLetter + "0/1", restorePayments + "--by json:id --dry-run --since 2h", listConflicts} {
+		if lowest, isRepeated := l.run(line, 0, "put back into payments: ", "!Not read"); lowest != 0 || isRepeated {
 			t.Errorf("%s has read from offset %d; twice: %t", line, lowest, isRepeated)
+		}
+	}
+	if lowest, _ := l.run(restoreLetter+"0/1", 0, "is in the topic already"); lowest < oldPayments-1 {
+		t.Errorf("with nothing to put back, it has read from offset %d", lowest)
+	}
+}
+
+// withReusedID has a payment from three weeks ago. Its id was then given to another one, and now it is replayed. Nothing in its
+// letter leads to the first copy.
+func withReusedID(t *testing.T) *longTopic {
+	l := newLongTopic(t, sentPayment("a", "1", 99, 3*lastWeek))
+	l.store(sentPayment("a", "1", 5, 0))
+	l.skip(letterOf(sentPayment("a", "1", 99, 1), oldPayments+1, true))
+	return l
+}
+
+func TestARealRunFindsAnEqualMessageOfAnyAge(t *testing.T) {
+	for _, args := range []string{"--letter 0/0", "--letter 0/0-9", "--conflicts", "--conflicts --id a", "--conflicts --since 2h", "--by json:amount", "--close-stored"} {
+		t.Run(args, func(t *testing.T) {
+			l := withReusedID(t)
+			l.run(restorePayments+args, 0, "closed, since the topic had them already: 1\n", "open conflicts of payments: 0\n", "!Not read")
+			expectRecords(t, l.broker.ListenAddrs()[0], "payments", 2*oldPayments+2)
+		})
+	}
+}
+
+func TestADryRunSaysWhatItHasNotRead(t *testing.T) {
+	l := withReusedID(t)
+	for _, args := range []string{"--letter 0/0", "--conflicts", "--close-stored"} {
+		lowest, _ := l.run(restorePayments+args+" --dry-run", 0, "Not read: the oldest 3999 messages of payments, from before 2", "A real run reads them")
+		if lowest < oldPayments-1 {
+			t.Errorf("%s has read from offset %d", args, lowest)
 		}
 	}
 }
@@ -128,7 +160,7 @@ func TestAnOldOpenConflictDoesNotSlowDownAnotherDecision(t *testing.T) {
 }
 
 // A copy that was put back keeps its timestamp, and may lie in another partition than its original. Each of these signs must make
-// restore read far enough to see it.
+// even a dry run read far enough to see it.
 func TestACopyThatWasPutBackIsFoundHoweverOldItIs(t *testing.T) {
 	oldCopy, retry := sentPayment("a", "1", 99, 3*lastWeek), sentPayment("a", "1", 99, 1)
 	for name, prepare := range map[string]func(*longTopic){
@@ -156,6 +188,7 @@ func TestACopyThatWasPutBackIsFoundHoweverOldItIs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLongTopic(t, inPartition(1, oldCopy)...)
 			prepare(l)
+			l.run(restoreLetter+"0/0 --dry-run", 0, "is in the topic already", "put back into payments: 0")
 			l.run(restoreLetter+"0/0", 0, "is in the topic already", "put back into payments: 0")
 			l.run(findPayments+"--id a --since 2h", 0, "stored at 1/0", "!missing")
 		})

@@ -116,12 +116,17 @@ func TestToolsFollowTheQuestionAndNotTheTopic_Long(t *testing.T) {
 		newShop(t, c, "3 million old payments", 3_000_000, 10_000, 100),
 		newShop(t, c, "a million repeats", 0, 1_000_000, 1_000_000),
 	}
-	for _, command := range []struct{ name, args, says string }{
-		{"find --since", "find --topic TOPIC --id ID --since 1h", "1 missing"},
-		{"the dry run", "restore --topic TOPIC --conflicts --dry-run", "No later message"},
-		{"check kafka", "check kafka", "open conflicts of"},
-		{"check kafka --strict", "check kafka --strict", "open conflicts of"},
-		{"restore --letter", "restore --topic TOPIC --letter LETTER", "put back into"},
+	for _, command := range []struct {
+		name, args, says string
+		readsAll         bool // only its memory is limited
+	}{
+		{"find --since", "find --topic TOPIC --id ID --since 1h", "1 missing", false},
+		{"the dry run", "restore --topic TOPIC --conflicts --dry-run", "No later message", false},
+		{"check kafka", "check kafka", "open conflicts of", false},
+		{"check kafka --strict", "check kafka --strict", "open conflicts of", false},
+		{"restore --letter --dismiss", "restore --topic TOPIC --letter LETTER --dismiss", "): dismissed", false},
+		{"restore --letter --reopen", "restore --topic TOPIC --letter LETTER --reopen", "): reopened", false},
+		{"restore --letter", "restore --topic TOPIC --letter LETTER", "): put back", true},
 	} {
 		var costs []cost
 		for _, s := range shops {
@@ -129,7 +134,8 @@ func TestToolsFollowTheQuestionAndNotTheTopic_Long(t *testing.T) {
 			figures.Printf("%s, %s: %.1f MiB read, %.0f MiB of memory", command.name, s.name, one.read, one.peak)
 			costs = append(costs, one)
 		}
-		if small, large := costs[0], costs[1]; large.read > 2*small.read || large.peak > 2*small.peak || costs[2].peak >= 150 {
+		small, large := costs[0], costs[1]
+		if large.read > 2*small.read && !command.readsAll || large.peak > 2*small.peak || costs[2].peak >= 150 {
 			t.Errorf("%s costs too much: %+v", command.name, costs)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 // This file decides how much of the topic is read. Each partition is read to its end, since a copy that was put back can lie in
 // any of them, and keeps its old timestamp. Reading starts at the originals, or one window before the earliest time of the
 // letters, or of the messages with the id of a missing one, whichever comes first. If that leaves a doubt, it goes on with the rest.
+// For a final job, each missing conflict is such a doubt.
 
 // need is what the expected letters ask of the topic.
 type need struct {
@@ -47,6 +48,15 @@ const (
 // Reach returns the parts of the topic that the job has read.
 func (j *Job) Reach() []audit.Range { return j.reach.Ranges }
 
+// Unread is the start of a topic that a job has passed over.
+type Unread struct {
+	Offsets int64
+	Before  int64 // all their timestamps are lower
+}
+
+// Unread returns what a final job would have read besides. It is zero unless a conflict seems to be missing.
+func (j *Job) Unread() Unread { return j.unread }
+
 // readTopic tells c what the topic has.
 func (j *Job) readTopic(ctx context.Context, c *chooser) error {
 	j.reach = j.Topic.FromStart()
@@ -79,6 +89,10 @@ func (j *Job) readTopic(ctx context.Context, c *chooser) error {
 		from = next
 	}
 	c.originals.noteRead(j.reach.Ranges, from, firsts)
+	j.unread = Unread{}
+	if c.lacksConflicts() {
+		j.unread = Unread{Offsets: j.Topic.FromStart().Before(j.reach).Total(), Before: from}
+	}
 	return nil
 }
 
@@ -99,6 +113,9 @@ func (j *Job) nextFrom(ctx context.Context, c *chooser, from int64, isUndated bo
 	switch {
 	case j.need.letters == 0, from == wholeTopic, c.hasAll() && j.OnStored == nil:
 		return from, nil
+	case j.IsFinal && c.lacksConflicts():
+		// An id can be used again after its window. So an equal message can be of any age, and no letter need lead to it.
+		return wholeTopic, nil
 	case isUndated, mayOverrule, j.need.hasBlind, c.lacksOriginals(), !j.OnlyConflicts:
 		return wholeTopic, nil
 	}

@@ -44,6 +44,9 @@ type Job struct {
 	LastValueCounts bool
 	// OnlyConflicts puts back the letters that differ from their originals under Rule, and no others. By must be Rule.
 	OnlyConflicts bool
+	// IsFinal is set if the job puts back what the topic lacks, or closes what it has. A conflict then counts as missing only
+	// after the whole topic was read.
+	IsFinal bool
 	// OnRepeats is called before anything is written, if By would put back letters that the rule takes for equal to another
 	// message. It may be nil.
 	OnRepeats func(count int)
@@ -80,6 +83,7 @@ type Job struct {
 	// The survey sets these.
 	need          need
 	reach         *audit.Topic       // what was read of Topic
+	unread        Unread             // see Job.Unread
 	study         *study             // may be nil
 	isPlainRepeat func(*Letter) bool // see message.isPlain; may be nil
 }

@@ -32,6 +32,8 @@ Unless it was sent again with another id, put it back. Otherwise dismiss it:
 
 Each conflict is put back once, and no repeat is. Decisions are recorded in the dead-letter
 topic. --conflicts without --dry-run also puts back those that were sent again with a new id.
+Before it puts a conflict back, restore reads the whole topic. A dry run may read only the end,
+and then says so.
 
 If the rule had a wrong identity, name the right one, and count the missing messages. If none
 of them was sent again with another id, run it once more without --dry-run.
@@ -129,6 +131,7 @@ func (f *restoreFlags) run(ctx context.Context, stdout, stderr io.Writer) (isUns
 		return false, err
 	}
 	f.printDoubts(stdout, result)
+	f.printUnread(stdout, s.job.Unread())
 	f.printCounts(stdout, result)
 	switch {
 	case f.dryRun && f.conflicts:

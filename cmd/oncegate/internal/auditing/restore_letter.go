@@ -85,6 +85,7 @@ func (f *restoreFlags) decide(ctx context.Context, s *restoreSession, stdout io.
 	if err != nil {
 		return false, err
 	}
+	f.printUnread(stdout, s.job.Unread())
 	for _, c := range done.Named {
 		about, err := s.printer.Summary(ctx, &c.Record)
 		if err != nil {

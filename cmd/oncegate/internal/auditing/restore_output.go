@@ -106,6 +106,15 @@ func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 	}
 }
 
+// printUnread warns that a dry run may take a conflict for missing that the topic has.
+func (f *restoreFlags) printUnread(stdout io.Writer, u restore.Unread) {
+	if f.dryRun && u.Offsets > 0 {
+		fmt.Fprintf(stdout, "Not read: the oldest %d messages of %s, from before %s. One of them may equal a conflict. "+
+			"A real run reads them before it puts a conflict back, or before --close-stored leaves one open.\n",
+			u.Offsets, f.topic, idtext.Shown(idtext.Time(u.Before)))
+	}
+}
+
 func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 	fmt.Fprintf(stdout, "%s into %s: %d\n", f.would("put back"), f.topic, r.Restored)
 	line := func(text string, n int) {

@@ -46,6 +46,7 @@ func (s *restoreSession) open(ctx context.Context, f *restoreFlags, stdout, stde
 		return err
 	}
 	s.job.Send, s.job.Progress = sendNothing, f.bar.begin
+	s.job.IsFinal = !f.dryRun && !f.dismiss && !f.reopen
 	client, err := connect(ctx, s.up)
 	if err != nil {
 		return err
