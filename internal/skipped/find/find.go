@@ -28,7 +28,7 @@ type search struct {
 	compare  *identity.Identity
 	typed    []string          // a pasted column is still one
 	stories  map[string]*Story // by the typed id
-	recent   map[*Story]int    // the committed copies from the job's Since on
+	recent   map[*Story]int    // the committed copies from the offsets on at which the job's Since begins
 	census   fields.Census
 	counted  int // the messages that the census has been offered
 }
@@ -175,7 +175,8 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 		one.Transaction = "open"
 	default:
 		story.Copies++
-		if e.Timestamp < 0 || e.Timestamp >= s.job.Since.UnixMilli() {
+		// Whatever follows a recent message is recent too. Producers set the timestamps, and restore keeps the old one.
+		if e.Timestamp < 0 || e.Offset >= s.job.Topic.Ranges[e.Partition].Start {
 			s.recent[story]++
 		}
 	}

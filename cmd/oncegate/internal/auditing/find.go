@@ -23,7 +23,10 @@ const findUsage = `oncegate find tells what happened to the messages with an id.
 It shows each stored copy and each dead letter, and how far back it could see. A dead letter
 is a repeat or a conflict. For a conflict that the topic lacks, it shows later messages with
 equal compared parts, and the commands to put it back or dismiss it. It lists each decision.
-If an id has a dead letter, the topic is read from a window before it, also with --since.
+
+--since starts each partition at its first message with that time or a later one. All that
+follows counts, whatever its timestamp. If an id has a dead letter, the topic is read from a
+window before it, also with --since.
 
 --id also takes a pasted column, with one id on each line. If an id is not found, it names
 similar ones, such as the same UUID in the other letter case.
