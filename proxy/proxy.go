@@ -210,6 +210,7 @@ func Start(cfg Config) (*Proxy, error) {
 		return p.ends.Add(conn, func() { p.connGeneration.Add(1) })
 	})
 	cfg.Dialer.Avoid(p.listeners.Own)
+	p.noticeLosses() // STATE_DIR may be full, and the first verdict must show that
 	p.background.Go(p.tick)
 	p.background.Go(p.watchRareWriters)
 	p.background.Go(func() { p.keys.Fill(p.ctx, cfg.Cluster, &p.common.Leaders, p.log) })

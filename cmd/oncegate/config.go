@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
+	"github.com/oncegate/oncegate/internal/store/journal"
 )
 
 const configUsage = `oncegate config prints each setting and where its value comes from. Settings are
@@ -97,17 +98,26 @@ func filesMayHelp() bool {
 	return len(config.FaultsElsewhere(given, true)) == 0
 }
 
-// tryStateDir returns an error if no file can be created in dir. It creates dir if needed.
+// tryStateDir returns an error if no file can be created in dir. It creates dir if needed. A full disk is no error, since
+// Oncegate starts on one.
 func tryStateDir(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := createIn(dir); err != nil && !journal.IsDiskFull(err) {
 		return fmt.Errorf("STATE_DIR can't be used: %w", err)
+	}
+	return nil
+}
+
+// createIn creates a file in dir, and removes it.
+func createIn(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
 	}
 	f, err := os.CreateTemp(dir, "try-")
 	if err != nil {
-		return fmt.Errorf("STATE_DIR can't be used: %w", err)
+		return err
 	}
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }

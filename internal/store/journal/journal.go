@@ -11,6 +11,7 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -38,10 +39,15 @@ type Config struct {
 
 // Journal is a file for what this process has in flight. It is safe for concurrent use.
 type Journal struct {
-	cfg    Config
-	lock   *os.File
-	memory memory
-	head   *header
+	cfg  Config
+	seed uint64
+
+	// These may be used once hasFile is set. Until then mu guards them. See ensureFile.
+	lock    *os.File
+	memory  memory
+	head    *header
+	hasFile atomic.Bool
+
 	// Left holds the batches that an earlier process has left, oldest first.
 	Left []*Note
 
@@ -54,43 +60,35 @@ type Journal struct {
 }
 
 // Open opens the file in a directory, or makes it. It fails if another process uses the directory,
-// or a newer Oncegate has written to it.
+// or a newer Oncegate has written to it. If the disk has no room for a new file, that counts among the Errors, and the file
+// is made later.
 func Open(cfg Config) (*Journal, error) {
-	if err := checkFormats(cfg.Dir); err != nil {
-		return nil, err
-	}
-	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
-		return nil, err
-	}
-	lock, err := lockDir(cfg.Dir, inflight) // lock the file itself: a separate lock file could be removed
-	if err != nil {
-		return nil, err
-	}
-	j := &Journal{cfg: cfg, lock: lock}
+	j := &Journal{cfg: cfg, seed: rand.Uint64()}
 	if err := j.open(); err != nil {
-		j.memory.file.Close()
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, j.detach())
 	}
 	reportFirst(cfg.Dir, cfg.Log)
-	if room, err := roomFor(j.memory.file); err == nil && room < int64(len(j.memory.all)) {
-		notice.StateDirTooSmall.Log(cfg.Log,
-			zap.String("STATE_DIR", cfg.Dir), zap.Int64("has_bytes", room), zap.Int("needs_bytes", len(j.memory.all)))
-	}
 	return j, nil
 }
 
 // Pending returns the number of batches that are noted.
 func (j *Journal) Pending() int64 {
+	if !j.hasFile.Load() {
+		return 0
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return int64(j.head.used) - int64(len(j.notes))
 }
 
 // Seed returns the secret for the digests of records.
-func (j *Journal) Seed() uint64 { return j.head.seed }
+func (j *Journal) Seed() uint64 { return j.seed }
 
 // Size returns the journal's size on disk, in bytes.
 func (j *Journal) Size() int64 {
+	if !j.hasFile.Load() {
+		return 0
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.memory.mu.Lock()
@@ -120,6 +118,9 @@ func (j *Journal) report(err error) {
 // Chunk returns a chunk of the file to read requests into, with one reference. It returns nil if
 // there is no room.
 func (j *Journal) Chunk(size int) *frame.Chunk {
+	if !j.hasFile.Load() {
+		return nil
+	}
 	c, _ := j.memory.chunk(roundUp(size, frame.MinChunk)) // Sent reports it if a batch finds no room
 	return c
 }
@@ -133,8 +134,13 @@ func position(all, part []byte) int {
 	return int(at)
 }
 
-// Trim releases the memory that was not used since the last call.
+// Trim releases the memory that was not used since the last call. If the file is not made yet, Trim tries that
+// instead. So the errors of an idle Oncegate go on for as long as the disk is full.
 func (j *Journal) Trim() {
+	if !j.hasFile.Load() {
+		j.report(j.ensureFile())
+		return
+	}
 	if err := j.memory.trim(); err != nil {
 		j.report(err)
 	}
@@ -143,7 +149,11 @@ func (j *Journal) Trim() {
 // Close unlocks the directory, and erases what the next process doesn't need. Notes and chunks must not be
 // used afterwards.
 func (j *Journal) Close() error {
-	if err := errors.Join(j.memory.close(), j.lock.Close()); err != nil {
+	var err error
+	if j.hasFile.Load() {
+		err = j.memory.erase()
+	}
+	if err := errors.Join(err, j.detach()); err != nil {
 		return fmt.Errorf("closing the journal in %s: %w", filepath.Clean(j.cfg.Dir), err)
 	}
 	return nil

@@ -37,6 +37,9 @@ func (k *Keys) begin() (err error) {
 		k.file.Close()
 		k.file = nil
 	}
+	if err := k.ensureLock(); err != nil {
+		return err
+	}
 	if err := k.removeOld(); err != nil { // first, since the disk may be full
 		return err
 	}
@@ -80,6 +83,23 @@ func (k *Keys) create(number int, sync bool, items func(*itemWriter)) (*itemWrit
 		return nil, errors.Join(err, os.Remove(unfinished))
 	}
 	return w, nil
+}
+
+// markIncomplete makes the newest file say that ids are missing. The next file would say that too, but the process may end
+// before there is room for one. The next process would then take its window for whole, and not read the ids from their topics.
+// The header is overwritten in place, which needs no room.
+func (k *Keys) markIncomplete() {
+	if k.marked == k.number {
+		return
+	}
+	file, err := os.OpenFile(fileName(k.cfg.Dir, k.number), os.O_RDWR, 0)
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	if clearWhole(file, k.cfg.Fsync) == nil {
+		k.marked = k.number
+	}
 }
 
 // known returns for each closed file how many of its ids are still remembered. Ids that are older than

@@ -1,7 +1,9 @@
 package journal
 
 import (
+	"cmp"
 	"encoding/binary"
+	"io"
 	"os"
 	"slices"
 
@@ -15,6 +17,8 @@ import (
 //	H  version byte, since when no id was forgotten early int64, the length of the bootID byte, bootID
 //	C  slot, when it was claimed int64, and for each id: id 16 bytes, mark uint64
 //	S  slot, when it was settled int64, and for each stored id: id 16 bytes, offset int64
+//
+// If the time in the last file's H is 0, ids may be missing up to the end of its process.
 //
 // A slot has the topic's id, partition int32, producer id int64, epoch int16, first sequence int32 and the
 // lowest offset int64.
@@ -99,6 +103,26 @@ func (w *itemWriter) header(whole int64) {
 	w.b = binary.BigEndian.AppendUint64(append(w.b[:0], kindHeader, keysVersion), uint64(whole))
 	w.b = append(append(w.b, byte(len(id))), id...)
 	w.end()
+}
+
+// clearWhole sets the time in a file's header to 0. The item keeps its length.
+func clearWhole(file *os.File, sync bool) error {
+	item, err := journal.NewReader(file, nil, true, true).Next()
+	if err != nil {
+		return err
+	}
+	header, err := io.ReadAll(item)
+	if err != nil || len(header) < 10 || header[0] != kindHeader {
+		return cmp.Or(err, errShort)
+	}
+	clear(header[2:10])
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	w := newItemWriter(file)
+	w.b = header
+	w.end()
+	return w.flush(sync)
 }
 
 // rules writes the rules. failed is the time of the last failed write.

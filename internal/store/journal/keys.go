@@ -1,7 +1,9 @@
 package journal
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -21,7 +23,7 @@ type Keys struct {
 	cfg    Config
 	table  *keys.Table
 	stored *keys.Memory
-	lock   *os.File
+	lock   *os.File // nil while the disk has no room for it
 
 	number       int
 	file         *itemWriter // nil after a failure, until a new one is begun
@@ -33,6 +35,7 @@ type Keys struct {
 	settled      []keys.Stored // see Settled
 	failing      bool
 	failed       int64 // the time of the last failed write, in milliseconds
+	marked       int   // the number of the last file that markIncomplete has changed
 	errors       uint64
 }
 
@@ -49,24 +52,33 @@ func OpenKeys(cfg Config, table *keys.Table, stored *keys.Memory) (*Keys, error)
 			return nil, err
 		}
 	}
-	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
+	k := &Keys{cfg: cfg, table: table, stored: stored, maxFileBytes: max(keyFileBytes, int64(stored.Room())*storedKeyLen/4)}
+	if err := k.ensureLock(); IsDiskFull(err) {
+		k.report(err)
+	} else if err != nil {
 		return nil, err
 	}
-	lock, err := lockDir(cfg.Dir, "lock")
-	if err != nil {
-		return nil, err
-	}
-	k := &Keys{cfg: cfg, table: table, stored: stored, lock: lock, maxFileBytes: max(keyFileBytes, int64(stored.Room())*storedKeyLen/4)}
 	if err := k.restore(); err != nil {
-		lock.Close()
+		k.Close()
 		return nil, err
 	}
 	return k, nil
 }
 
+// ensureLock locks the directory, unless that is done.
+func (k *Keys) ensureLock() (err error) {
+	if k.lock == nil {
+		k.lock, err = lockDir(k.cfg.Dir, "lock")
+	}
+	return err
+}
+
 // restore reads all files, and begins a new one. If there are none, the first one is begun later.
 func (k *Keys) restore() error {
 	numbers, err := fileNumbers(k.cfg.Dir)
+	if errors.Is(err, fs.ErrNotExist) { // the disk has no room for the directory
+		return nil
+	}
 	if err != nil || len(numbers) == 0 {
 		return err
 	}
@@ -81,7 +93,7 @@ func (k *Keys) restore() error {
 	if n := k.stored.Len() + k.table.Pending(); n > 0 {
 		k.cfg.Log.Info("restored the ids from STATE_DIR", zap.Int("keys", n))
 	}
-	k.recordResult(k.begin()) // the disk may be full
+	k.report(k.begin()) // the disk may be full, but no id is missing yet
 	return nil
 }
 
@@ -157,14 +169,19 @@ func (k *Keys) write(items func(*itemWriter)) {
 	if err == nil && k.file.written > k.maxFileBytes+2*k.pending {
 		err = k.begin()
 	}
-	k.recordResult(err)
+	if err != nil {
+		k.failed = time.Now().UnixMilli()
+	}
+	if IsDiskFull(err) { // after another error, overwriting might fail halfway, and damage the file
+		k.markIncomplete()
+	}
+	k.report(err)
 }
 
-// recordResult records whether writing has worked.
-func (k *Keys) recordResult(err error) {
+// report records whether writing has worked.
+func (k *Keys) report(err error) {
 	if err != nil {
 		k.errors++
-		k.failed = time.Now().UnixMilli()
 		if k.file != nil {
 			k.file.Close()
 			k.file = nil
@@ -183,6 +200,9 @@ func (k *Keys) Errors() uint64 { return k.errors }
 func (k *Keys) Close() error {
 	if k.file != nil {
 		k.file.Close()
+	}
+	if k.lock == nil {
+		return nil
 	}
 	if err := k.lock.Close(); err != nil {
 		return fmt.Errorf("closing the files of ids in %s: %w", filepath.Clean(k.cfg.Dir), err)

@@ -90,14 +90,14 @@ func (m *memory) trim() error {
 	return m.cut(keep)
 }
 
-// close erases the unused parts, which may still hold messages, and closes the file.
-func (m *memory) close() error {
+// erase erases the unused parts, which may still hold messages.
+func (m *memory) erase() error {
 	m.peak = 0
 	err := m.trim()
 	for _, s := range m.free {
 		err = errors.Join(err, fill(m.file, s.from, min(s.to, m.room)))
 	}
-	return errors.Join(err, m.file.Close())
+	return err
 }
 
 // cut releases all disk space from a position on; mu is held.

@@ -25,7 +25,7 @@ func (j *Journal) Sent(b *Batch, again bool, bytes []byte, chunk *frame.Chunk) *
 
 // SentAt is Sent for a batch at a position in a chain.
 func (j *Journal) SentAt(b *Batch, at Position, again bool, bytes []byte, chunk *frame.Chunk) *Note {
-	if position(j.memory.all, bytes) >= 0 {
+	if j.hasFile.Load() && position(j.memory.all, bytes) >= 0 {
 		chunk.Retain()
 	} else {
 		chunk = j.take(len(bytes))
@@ -113,6 +113,10 @@ func (n *Note) Move() *Note {
 
 // take returns memory for the data of a note, nil if there is no room.
 func (j *Journal) take(size int) *frame.Chunk {
+	if err := j.ensureFile(); err != nil {
+		j.report(err)
+		return nil
+	}
 	chunk, err := j.memory.chunk(size)
 	if err != nil {
 		j.report(err)

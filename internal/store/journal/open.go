@@ -2,7 +2,8 @@ package journal
 
 import (
 	"cmp"
-	"math/rand/v2"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -20,9 +21,51 @@ import (
 // inflight is the name of the file.
 const inflight = "inflight"
 
-// open reuses the file if an earlier process has left notes in it. Otherwise it creates a new one.
+// open reuses the file if an earlier process has left notes in it. Otherwise it creates a new one, if the disk has room.
 func (j *Journal) open() error {
-	file, err := os.OpenFile(filepath.Join(j.cfg.Dir, inflight), os.O_CREATE|os.O_RDWR, 0o600)
+	if err := j.attach(); err == nil {
+		if err := j.takeOver(); err != nil {
+			return err
+		}
+	} else if !IsDiskFull(err) || exists(filepath.Join(j.cfg.Dir, inflight)) { // such a file may hold batches in flight
+		return err
+	}
+	err := j.ensureFile()
+	if IsDiskFull(err) {
+		j.report(err)
+		return nil
+	}
+	return err
+}
+
+func exists(name string) bool {
+	_, err := os.Lstat(name)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// newLayout returns how many notes a new file can hold, and where its data begins.
+func (cfg *Config) newLayout() (maxNotes uint64, from int) {
+	maxNotes = max(stepNotes, uint64(cfg.Size/bytesPerNote))
+	return maxNotes, roundUp(noteAt(maxNotes), frame.MinChunk)
+}
+
+// attach locks the file, and maps it into memory. It creates an empty one if there is none.
+func (j *Journal) attach() (err error) {
+	if err := checkFormats(j.cfg.Dir); err != nil {
+		return err
+	}
+	j.lock, err = lockDir(j.cfg.Dir, inflight) // lock the file itself: a separate lock file could be removed
+	if err != nil {
+		return err
+	}
+	if err := j.mapWhole(); err != nil {
+		return errors.Join(err, j.detach())
+	}
+	return nil
+}
+
+func (j *Journal) mapWhole() error {
+	file, err := os.OpenFile(j.lock.Name(), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
@@ -32,48 +75,105 @@ func (j *Journal) open() error {
 		return err
 	}
 	// The file may be shorter than it was made: its process may have been killed in memory.cut.
-	maxNotes := max(stepNotes, uint64(j.cfg.Size/bytesPerNote))
-	size := roundUp(noteAt(maxNotes), frame.MinChunk) + int(j.cfg.Size)
-	all, err := mapFile(file, max(size, int(info.Size())))
+	_, from := j.cfg.newLayout()
+	all, err := mapFile(file, max(from+int(j.cfg.Size), int(info.Size())))
 	if err != nil {
 		return err
 	}
 	runtime.AddCleanup(j, func(all []byte) { _ = syscall.Munmap(all) }, all) // every chunk points to j
 	j.memory.all, j.head = all, (*header)(unsafe.Pointer(unsafe.SliceData(all)))
-	if info.Size() >= headerBytes && j.head.magic.Load() != 0 {
-		if j.head.magic.Load() == magic && j.head.version != version {
-			return errVersion{j.head.version, version}
-		}
-		left, ok := j.read(uint64(info.Size()))
-		switch {
-		case ok && len(left) == 0:
-		case bootID() == "":
-			notice.BootUnknown.Log(j.cfg.Log)
-		case j.head.magic.Load() == magic && j.head.boot != boot():
-			// The file on disk may not show that clients got their successes. Their next equal messages would then be
-			// mistaken for retries. Damage may have the same effect.
-			j.cfg.Log.Info("the journal is not used, since the machine was restarted after it was written")
-		case !ok:
-			notice.JournalDamaged.Log(j.cfg.Log, zap.String("file", file.Name()))
-		default:
-			return j.adopt(left)
+	return nil
+}
+
+// detach closes what attach has opened.
+func (j *Journal) detach() (err error) {
+	if j.lock == nil {
+		return nil
+	}
+	if j.memory.file != nil {
+		err = j.memory.file.Close()
+	}
+	err = errors.Join(err, j.lock.Close())
+	j.lock = nil
+	return err
+}
+
+// takeOver adopts the notes that an earlier process has left, or removes them if they must not be used. That needs no room
+// on the disk. After an error Oncegate must not run: a later process would find notes that are out of date.
+func (j *Journal) takeOver() error {
+	file := j.memory.file
+	info, err := file.Stat()
+	if err != nil || info.Size() < headerBytes || j.head.magic.Load() == 0 {
+		return err
+	}
+	if j.head.magic.Load() == magic && j.head.version != version {
+		return errVersion{j.head.version, version}
+	}
+	left, ok := j.read(uint64(info.Size()))
+	switch {
+	case ok && len(left) == 0:
+		return nil
+	case bootID() == "":
+		notice.BootUnknown.Log(j.cfg.Log)
+	case j.head.magic.Load() == magic && j.head.boot != boot():
+		// The file on disk may not show that clients got their successes. Their next equal messages would then be
+		// mistaken for retries. Damage may have the same effect.
+		j.cfg.Log.Info("the journal is not used, since the machine was restarted after it was written")
+	case !ok:
+		notice.JournalDamaged.Log(j.cfg.Log, zap.String("file", file.Name()))
+	default:
+		j.seed = j.head.seed
+		j.useFile()
+		return j.adopt(left)
+	}
+	return file.Truncate(0)
+}
+
+// ensureFile makes a new file, unless the journal has one. A full disk may not even have room for a directory or an empty file.
+func (j *Journal) ensureFile() error {
+	if j.hasFile.Load() {
+		return nil
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.hasFile.Load() {
+		return nil
+	}
+	if j.lock == nil {
+		if err := j.attach(); err != nil {
+			return err
 		}
 	}
-	j.memory.all = all[:size]
-	return j.begin(maxNotes, size-int(j.cfg.Size))
+	if err := j.begin(); err != nil {
+		_ = j.memory.file.Truncate(0) // the ids may need that room
+		return err
+	}
+	j.useFile()
+	return nil
+}
+
+// useFile is called once the file is valid.
+func (j *Journal) useFile() {
+	j.hasFile.Store(true)
+	if room, err := roomFor(j.memory.file); err == nil && room < int64(len(j.memory.all)) {
+		notice.StateDirTooSmall.Log(j.cfg.Log,
+			zap.String("STATE_DIR", j.cfg.Dir), zap.Int64("has_bytes", room), zap.Int("needs_bytes", len(j.memory.all)))
+	}
 }
 
 // bytesPerNote is how many bytes of batches a file has for each note.
 const bytesPerNote = 4 << 10
 
-// begin makes a new file for maxNotes notes, whose data begins at from. It is valid only once it has
-// its magic.
-func (j *Journal) begin(maxNotes uint64, from int) error {
+// begin makes a new file. It is valid only once it has its magic.
+func (j *Journal) begin() error {
 	m := &j.memory
+	maxNotes, from := j.cfg.newLayout()
+	m.all = m.all[:from+int(j.cfg.Size)]
 	if err := m.file.Truncate(0); err != nil {
 		return err
 	}
 	m.room = min(len(m.all), from+stepBytes) // a full disk is found at once
+	// The header comes first. On tmpfs, even reading it would kill the next process if it had no room.
 	if err := fill(m.file, 0, headerBytes); err != nil {
 		return err
 	}
@@ -81,7 +181,7 @@ func (j *Journal) begin(maxNotes uint64, from int) error {
 		return err
 	}
 	j.notes, m.free = nil, []span{{from, len(m.all)}}
-	j.head.version, j.head.maxNotes, j.head.seed, j.head.boot = version, maxNotes, rand.Uint64(), boot()
+	j.head.version, j.head.maxNotes, j.head.seed, j.head.boot = version, maxNotes, j.seed, boot()
 	j.head.magic.Store(magic)
 	return nil
 }

@@ -10,8 +10,6 @@ import (
 	"syscall"
 
 	"go.uber.org/zap"
-
-	"github.com/oncegate/oncegate/internal/kafka/frame"
 )
 
 // This file finds out whether a directory could be opened. Another process may be using it, so
@@ -23,12 +21,13 @@ var ErrInUse = errors.New("another Oncegate uses it")
 // Room compares what the disk has with what the journal needs when it is full, in bytes.
 type Room struct{ Has, Needs int64 }
 
-// Probe returns the error that Open would return, or ErrInUse.
+// Probe returns an error if Open would fail, or could not make its file. It may be ErrInUse.
 func Probe(cfg Config) (room Room, err error) {
 	if err := checkFormats(cfg.Dir); err != nil {
 		return room, err
 	}
-	room.Needs = int64(roundUp(noteAt(max(stepNotes, uint64(cfg.Size/bytesPerNote))), frame.MinChunk)) + cfg.Size
+	_, from := cfg.newLayout()
+	room.Needs = int64(from) + cfg.Size
 	file, err := openUnlocked(filepath.Join(cfg.Dir, inflight))
 	if err != nil {
 		return room, err
@@ -45,7 +44,10 @@ func Probe(cfg Config) (room Room, err error) {
 		if err != nil {
 			return err
 		}
-		room.Has, err = roomFor(j.memory.file)
+		err = j.ensureFile()
+		if err == nil {
+			room.Has, err = roomFor(j.memory.file)
+		}
 		return cmp.Or(err, j.Close())
 	})
 	return room, err

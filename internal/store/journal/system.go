@@ -10,9 +10,17 @@ import (
 	"time"
 )
 
-// lockDir locks a file of a directory. That keeps other processes out until the result is closed,
+// IsDiskFull reports whether an error says that a disk has no room, or that the user's quota is used up.
+func IsDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+// lockDir locks a file of a directory, and creates both if needed. That keeps other processes out until the result is closed,
 // or this process ends.
 func lockDir(dir, name string) (*os.File, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
 	f, err := os.OpenFile(filepath.Join(dir, name), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
