@@ -30,6 +30,8 @@ type Failure struct {
 	Attempt time.Duration
 	// Barred says that the error is from Metadata, and concerns the whole topic; see Bar.
 	Barred bool
+	// Left says that the client has got no error, but keeps giving up before its answers come; see Leave.
+	Left bool
 
 	isGuess   bool          // it is Barred, and follows no failed write
 	began     time.Time     // like Since, but a pause does not end it
@@ -79,10 +81,12 @@ const (
 // no Metadata for the client (see Bar), and no Metadata for Oncegate (see Confirm). The zero value is ready for use.
 type Failures struct {
 	anyFailing atomic.Bool
+	awaiting   atomic.Pointer[map[Target]bool] // by clientOnly; see AwaitsDelivery
 	answered   atomic.Bool
 
 	mu         sync.Mutex
 	known      map[Target]Failure
+	unanswered map[Target]*unanswered
 	topics     map[Target]topicErrors // by topicOnly
 	asking     map[Target]asking      // by topicOnly
 	bystanders clientSet
@@ -113,9 +117,12 @@ func (all *Failures) Fail(to Target, f Failure) {
 	defer all.mu.Unlock()
 	all.fail(to, f)
 	all.topics[to.topicOnly()] = topicErrors{lastError: f.Last}
+	if f.Attempt > 0 && to.Topic != "" {
+		all.noteUnanswered(to, f.Last)
+	}
 }
 
-// fail does the work that Fail and Bar share. The caller holds mu.
+// fail does the work that Fail, Bar and Leave share. The caller holds mu.
 func (all *Failures) fail(to Target, f Failure) {
 	before, known := all.known[to]
 	if !known && len(all.known) == maxFailures {
@@ -144,7 +151,7 @@ func (all *Failures) fail(to Target, f Failure) {
 	all.anyFailing.Store(true)
 }
 
-// Succeed records a success.
+// Succeed records that a batch is stored. Its client may have gone; see Deliver.
 func (all *Failures) Succeed(to Target) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -152,7 +159,9 @@ func (all *Failures) Succeed(to Target) {
 		topic.hasMovedOn = true
 		all.topics[to.topicOnly()] = topic
 	}
-	all.end(to)
+	if !all.known[to].Left {
+		all.end(to)
+	}
 	all.end(to.clientOnly())
 }
 
@@ -187,6 +196,7 @@ func (all *Failures) Confirm(to Target, now time.Time) {
 func (all *Failures) Sweep(now time.Time, keep time.Duration) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
+	all.sweepUnanswered(now)
 	all.sweepAsking(now)
 	anyFailing := false
 	for to, f := range all.known {

@@ -81,6 +81,13 @@ var (
 		Level:  WritesFail,
 		Ends:   CauseIsGone,
 	})
+	ClientGivesUp = aboutBrokers.declare(Kind{
+		Text:   "a client keeps closing its connections before its writes are answered",
+		Remedy: "give the producer a longer timeout; if this began with an outage, restart the producer",
+		Level:  WritesFail,
+		Ends:   CauseIsGone,
+		Help:   "The client has had no success in a partition for 30 seconds, so its program sees errors. Some of these messages are stored. Give the producer a longer timeout. After an outage, its backlog may leave each request too little time: then restart the producer",
+	})
 	NoAnswerYet = aboutBrokers.declare(Kind{
 		Text:  "no broker has answered yet, so clients have to wait; check UPSTREAM_BROKERS",
 		Level: LogOnly, // the page shows KafkaSilent

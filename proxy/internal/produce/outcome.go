@@ -24,13 +24,13 @@ func (s *Pipeline) noteOutcome(p *step.Request, i int, topic []byte, id [16]byte
 		return
 	}
 	b := &p.Batches[i]
-	name := s.client.Topics.Name(topic[:min(len(topic), maxTopicName)], id)
-	to := counts.Target{Client: s.client.Name(), Host: s.client.Host, Topic: name, Partition: b.Partition}
+	to := s.targetOf(topic, id, b.Partition)
 	if isStored {
 		failures.Succeed(to)
 		return
 	}
 	now := time.Now()
+	b.HasFailed = true
 	failures.Fail(to, counts.Failure{Code: code, Local: isLocal, Idempotent: b.Tracked.Link != 0, Last: now})
 	s.cfg.Receipts.Watch.Resent.NoteFailure(s.client.Digest(), now.UnixMilli())
 }
@@ -42,5 +42,38 @@ func (s *Pipeline) noteWriter() {
 	if s.succeededAt.Load() != now {
 		s.succeededAt.Store(now)
 		s.client.Counts().Failures.NoteWriter(counts.Target{Client: s.client.Name(), Host: s.client.Host})
+	}
+}
+
+func (s *Pipeline) targetOf(topic []byte, id [16]byte, partition int32) counts.Target {
+	name := s.client.Topics.Name(topic[:min(len(topic), maxTopicName)], id)
+	return counts.Target{Client: s.client.Name(), Host: s.client.Host, Topic: name, Partition: partition}
+}
+
+// NoteResponse tells the status page that the client is there to get the response to p. The connection is locked.
+func (s *Pipeline) NoteResponse(p *step.Request) {
+	failures := &s.client.Counts().Failures
+	if !failures.AwaitsDelivery(counts.Target{Client: s.client.Name(), Host: s.client.Host}) || s.noted.Read(p.Frame) != nil {
+		return
+	}
+	for i := range s.noted.Partitions {
+		if part := &s.noted.Partitions[i]; !p.Batches[i].HasFailed {
+			failures.Deliver(s.targetOf(part.Topic, part.TopicID, part.Index))
+		}
+	}
+}
+
+// NoteLeft tells the status page that the client has closed its connection without the response to p. leftAt is that time, by
+// Clock.Now. The connection is locked.
+func (s *Pipeline) NoteLeft(p *step.Request, leftAt int64) {
+	if p.Acks0 || s.noted.Read(p.Frame) != nil {
+		return
+	}
+	f := counts.Failure{Code: wire.RequestTimedOut, Local: true, Attempt: time.Duration(leftAt - p.Since)}
+	f.Last = time.Now().Add(time.Duration(leftAt - s.cfg.Clock.Now()))
+	for i := range s.noted.Partitions {
+		part := &s.noted.Partitions[i]
+		f.Idempotent = part.Batch.ProducerID >= 0
+		s.client.Counts().Failures.Leave(s.targetOf(part.Topic, part.TopicID, part.Index), f)
 	}
 }

@@ -105,6 +105,9 @@ type Pipeline struct {
 	// Used by Done.
 	written step.View
 
+	// Used by NoteResponse and NoteLeft.
+	noted step.View
+
 	unprotected atomic.Uint32 // why the last request was forwarded without protection, as a roster.How; 0 if it was protected
 
 	// What the connection has been used for; see NoteRequest. A bystander reads or manages topics.

@@ -181,6 +181,9 @@ var errorRemedies = map[int16]string{
 
 // describeFailure returns the notice for an error whose cause the page does not know.
 func describeFailure(f counts.Failure) sign {
+	if f.Left {
+		return newSign(notice.ClientGivesUp, Subject{})
+	}
 	kind, remedy := notice.OncegateRefuses, errorRemedies[f.Code]
 	switch {
 	case !f.Local:

@@ -43,7 +43,7 @@ func (s *status) look(producers []proxy.ProducerState, more bool, listedAt time.
 func (v *scene) index() {
 	v.failingTopics, v.unprotected = make(map[string]bool), make(map[string]bool)
 	for to, f := range v.failures {
-		if !f.Since.IsZero() {
+		if !f.Since.IsZero() && !f.Left { // a client that leaves has got no error, so it revives no notice about one
 			v.failingTopics[to.Topic] = true
 		}
 	}

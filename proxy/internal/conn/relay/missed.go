@@ -27,6 +27,9 @@ const allBytes = 1<<63 - 1
 // lastArrived returns how many of the written bytes the client has received, once it has
 // closed the connection or its half of it. Nothing more is written to the client after that.
 func (o *outbox) lastArrived() int64 {
+	if o.s.client.Ctx.Err() == nil {
+		o.leftAt.Store(o.s.cfg.Clock.Now())
+	}
 	o.s.client.Disconnected.Store(true)
 	o.s.socket.SetWriteDeadline(time.Unix(1, 0)) // ends a write that waits for the client to read
 	o.mu.Lock()
@@ -65,7 +68,9 @@ func (o *outbox) recordDisconnect(arrived int64) {
 		}
 	}
 	for i := range o.s.pending.size {
-		missed = o.s.pipe.Miss(&o.s.pending.at(i).Request, missed)
+		p := o.s.pending.at(i)
+		missed = o.s.pipe.Miss(&p.Request, missed)
+		o.noteIfLeft(p)
 	}
 	o.s.pipe.ClientGone()
 	o.s.mu.Unlock()
@@ -73,4 +78,11 @@ func (o *outbox) recordDisconnect(arrived int64) {
 	o.s.pipe.ReadMissed(missed)
 	o.releaseDelivered(allBytes)
 	o.s.pipe.Writers().Settle()
+}
+
+// noteIfLeft tells the status page if the client has gone without the response to a Produce request; the session's mu is held.
+func (o *outbox) noteIfLeft(p *pending) {
+	if leftAt := o.leftAt.Load(); leftAt != 0 && p.handling == handleProduce {
+		o.s.pipe.NoteLeft(&p.Request, leftAt)
+	}
 }

@@ -27,6 +27,7 @@ type outbox struct {
 	streaming atomic.Bool  // a large response is being passed on
 	caughtUp  atomic.Int64 // when the kernel last held no unread request
 	arrived   func() int64 // lastArrived, called only once
+	leftAt    atomic.Int64 // when the client closed the connection; 0 if it has not, or Oncegate was first
 	pacer     *pacer       // nil unless responses may be held back
 
 	// unconfirmed holds the requests whose stamped batches were answered with success, until the
@@ -79,6 +80,9 @@ func (o *outbox) buffer(p *pending, response []byte) {
 	}
 	if len(p.Batches) > 0 && !o.produced.Load() {
 		o.produced.Store(true)
+	}
+	if len(p.Batches) > 0 && !o.s.client.Disconnected.Load() {
+		o.s.pipe.NoteResponse(&p.Request)
 	}
 	o.noteErrors(p)
 	if o.early && len(response) > 0 {

@@ -59,7 +59,13 @@ func (r *requestReader) routeProduce(h *wire.RequestHeader, request []byte, c *f
 
 // decide lets the pipeline decide on a request, and queues it.
 func (r *requestReader) decide(p *pending) error {
-	if err := r.s.pipe.Decide(&p.Request); err != nil {
+	err := r.s.pipe.Decide(&p.Request)
+	if r.s.client.Disconnected.Load() { // the decision may have waited, and p was in no queue meanwhile
+		r.s.mu.Lock()
+		r.s.out.noteIfLeft(p)
+		r.s.mu.Unlock()
+	}
+	if err != nil {
 		return err
 	}
 	if p.Acks0 && p.Sent != nil { // the writer has not taken these batches, and no response comes for them

@@ -18,6 +18,7 @@ type Batch struct {
 	Shortened        bool  // some of its records were skipped as retries; the next steps see only the others
 	NotLeader        bool  // DescribeProducers has shown that the broker does not lead the partition
 	IsDone           bool  // for Stamped: the writer has answered; guarded by the connection's lock
+	HasFailed        bool  // the client gets an error
 	Messages         int32 // the number of records in the client's batch
 	LeftOut          int32 // how many of them are retries that are answered from receipts
 	Unsure           int32 // how many of those went into an old slot that may have been empty; they may be no duplicates

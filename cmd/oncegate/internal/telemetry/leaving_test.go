@@ -1,0 +1,35 @@
+package telemetry
+
+import (
+	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/report/notice"
+)
+
+func TestWritesFailWhileAClientKeepsLeaving(t *testing.T) {
+	t.Parallel()
+	r := newPage(t)
+	r.await(notice.Protected)
+	failures, now := &r.proxy.Stats().Messages.Failures, time.Now()
+	for _, at := range []time.Time{now.Add(-30 * time.Second), now} {
+		failures.Leave(counts.Target{Client: "shop", Host: "loopback", Topic: topic}, counts.Failure{Last: at, Attempt: 20 * time.Second})
+	}
+	r.await(notice.WritesFail, notice.ClientGivesUp.Text, "shop", topic)
+	r.produce(r.dial("shop"), payments(0, 0))
+	r.await(notice.Protected)
+}
+
+func TestALeavingClientRevivesNoEarlierError(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	earlier := &sign{Subject: Subject{Topic: topic}, last: now.Add(-time.Hour)}
+	for _, hasLeft := range []bool{false, true} {
+		v := &scene{now: now, failures: map[counts.Target]counts.Failure{{Topic: topic}: {Since: now, Left: hasLeft}}}
+		v.index()
+		if isOver := writesSucceed(v, earlier); isOver != hasLeft {
+			t.Errorf("the client has left: %v; the earlier notice is over: %v", hasLeft, isOver)
+		}
+	}
+}
