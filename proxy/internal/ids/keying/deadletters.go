@@ -47,21 +47,6 @@ func (j *job) needsLetters() bool {
 	return len(v.Write) < len(j.kb.Records) || !j.store.OwnsSlot(j.kb)
 }
 
-// noteFinishedBefore is called before the first turn. A retry's record needs no letter if an attempt that its client has left has
-// finished it.
-func (j *job) noteFinishedBefore() {
-	if deadLetterOf(j.kb) == "" {
-		return
-	}
-	for _, sh := range j.shares() {
-		for i, isFinished := range j.receipts.FinishedBefore(sh.Part) {
-			if isFinished {
-				j.deadLetters.setSafe(j.kb, sh.first+i)
-			}
-		}
-	}
-}
-
 // writeLetters writes the letters for the verdict, and waits for them.
 func (j *job) writeLetters() error {
 	kb, l := j.kb, &j.deadLetters

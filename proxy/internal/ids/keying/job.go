@@ -51,6 +51,7 @@ type job struct {
 	hasAskedLog bool        // see repeatedSuccess
 	checked     []keys.Slot // see checkPendingConflicts
 	ownRecords  []bool      // see noteOwnRecords; nil for none
+	finished    []bool      // see noteFinishedBefore; nil for none
 	refusedIDs  int         // see leaveRefusedSlot
 	fallback    passthrough.Fallback
 	deadLetters letterState

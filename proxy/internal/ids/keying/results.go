@@ -127,7 +127,7 @@ func (j *job) repeatedSuccess(offset int64) wire.PartitionResponse {
 	var lacksStart, lacksTime bool
 	j.client.Topics.WithLog(at, func(l *topics.Log) {
 		a.LogStartOffset = l.Start
-		lacksStart = j.w.To.Version >= step.WithLogStart && (l.Start < 0 || l.StartAt != j.cfg.Clock.Seconds())
+		lacksStart = j.w.To.Version >= step.WithLogStart && (l.Start < 0 || l.StartAt != j.cfg.Clock.Seconds() && j.finished == nil)
 		if l.Clock != topics.CreateTime {
 			a.LogAppendTime = l.TimeOf(offset)
 			lacksTime = a.LogAppendTime < 0 && !l.Hidden && offset >= 0

@@ -72,7 +72,7 @@ func (j *job) takeTurn() (isOver bool, err error) {
 	return j.carryOut()
 }
 
-// propose begins a turn, and gets its verdict if no id of the batch is stored. Its ids must be looked up.
+// propose begins a turn, and gets its verdict if no id of the batch is stored, or if it is a comeback. Its ids must be looked up.
 func (j *job) propose() {
 	kb := j.kb
 	if !j.hasReplays {
@@ -84,6 +84,9 @@ func (j *job) propose() {
 		kb.JoinedBytes = kb.Raw
 	}
 	j.isProposed, j.hasVerdict = true, j.cfg.Keys.SubmitIfNoneStored(kb, j.mayBeForgotten)
+	if !j.hasVerdict && j.isComeback() {
+		j.hasVerdict = j.cfg.Keys.SubmitIfCompared(kb, j.mayBeForgotten) == nil
+	}
 	if j.hasVerdict {
 		j.openTurn()
 	}
@@ -94,7 +97,7 @@ func (j *job) propose() {
 //
 // The invariant: no record is skipped as stored, and no batch takes several turns, before the broker has confirmed the
 // topic and the right to write. So the verdict on stored ids comes after that check. If no id is stored, the verdict
-// comes first: it usually needs one write, and that write is the check.
+// comes first: it usually needs one write, and that write is the check. finished.go has the one exception.
 func (j *job) decide() error {
 	kb := j.kb
 	for !kb.LookedUp {
@@ -143,7 +146,15 @@ func (j *job) decide() error {
 // created again, or that the user may not write. And records for an old slot would go into the new topic twice: first
 // into that slot, and then as new records.
 func (j *job) mustVerify() bool {
-	return !j.isVerified && !(j.hasVerdict && j.isLastTurn() && (deadLetterOf(j.kb) == "" || !j.needsLetters()))
+	switch {
+	case j.isVerified:
+		return false
+	case !j.hasVerdict || !j.isLastTurn():
+		return true
+	case j.isComeback():
+		return !j.skipsOnlyFinished()
+	}
+	return deadLetterOf(j.kb) != "" && j.needsLetters()
 }
 
 // errNewTopic says that the job's topic was created again. The next job reads the ids again.
