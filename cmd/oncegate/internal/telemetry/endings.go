@@ -87,7 +87,7 @@ func writesSucceed(v *scene, s *sign) bool {
 // since each attempt may take long.
 func kafkaAnswers(v *scene, s *sign) bool {
 	for to, f := range v.failures {
-		if f.Attempt > 0 && !f.Since.IsZero() && shortened(to.Client) == s.ClientID {
+		if f.Attempt > 0 && !f.Left && !f.Since.IsZero() && shortened(to.Client) == s.ClientID {
 			return false
 		}
 	}

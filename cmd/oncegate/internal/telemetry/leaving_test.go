@@ -26,10 +26,10 @@ func TestALeavingClientRevivesNoEarlierError(t *testing.T) {
 	now := time.Now()
 	earlier := &sign{Subject: Subject{Topic: topic}, last: now.Add(-time.Hour)}
 	for _, hasLeft := range []bool{false, true} {
-		v := &scene{now: now, failures: map[counts.Target]counts.Failure{{Topic: topic}: {Since: now, Left: hasLeft}}}
+		v := &scene{now: now, failures: map[counts.Target]counts.Failure{{Topic: topic}: {Since: now, Attempt: time.Second, Left: hasLeft}}}
 		v.index()
-		if isOver := writesSucceed(v, earlier); isOver != hasLeft {
-			t.Errorf("the client has left: %v; the earlier notice is over: %v", hasLeft, isOver)
+		if errorIsOver, outageIsOver := writesSucceed(v, earlier), kafkaAnswers(v, earlier); errorIsOver != hasLeft || outageIsOver != hasLeft {
+			t.Errorf("the client has left: %v; the notice of an error is over: %v; that of an outage: %v", hasLeft, errorIsOver, outageIsOver)
 		}
 	}
 }
