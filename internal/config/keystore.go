@@ -111,6 +111,9 @@ func (k *KeyStore) readOptions(query, database string, ignored func(string)) (st
 		if k.Sentinel.set(given, value) {
 			continue
 		}
+		if strings.Contains(strings.ToLower(value), "?msetex") {
+			return "", input.Doubtf("it has a second ?: join its options with &")
+		}
 		switch name, _ := input.Word(given, "master", "master_name", "sentinelMasterId", "cluster", "tls", "ssl", "db", "msetex"); name {
 		case "":
 			return "", input.Doubtf("%q is not an option: there are master=NAME, cluster=on and msetex=on", given)

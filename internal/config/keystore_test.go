@@ -11,6 +11,7 @@ func TestTheOptionForMSETEX(t *testing.T) {
 		"valkey://a:1/2?MSETEX=True":       "redis://a:1/2?msetex=on",
 		"redis://a:1?msetex=1&master=m":    "redis://a:1?master=m&msetex=on",
 		"redis://a:1?cluster=on&msetex=on": "redis://a:1?cluster=on&msetex=on",
+		"redis://a:1?master=m?msetex=on":   "",
 		"redis://a:1?msetex":               "",
 		"redis://a:1?msetex=maybe":         "",
 		"redis://a:1?msetex=on&msetex=off": "",

@@ -21,17 +21,8 @@ import (
 // MSETEX NX says which ids are claimed. No version number tells that, and the next connection may lead to another server.
 // So each new connection is tried before its first use.
 
-// ability is what MSETEX can be used for.
-type ability int
-
-const (
-	noGroups ability = iota
-	settlesGroups
-	claimsGroups // and settles them
-)
-
-// abilities knows what the connections of a client can do. The library chooses the connection for a pipeline, so the least
-// ability counts, until all connections are dropped.
+// abilities knows whether the connections of a client can use MSETEX. The library chooses the connection for a pipeline, so one
+// that can't counts for all, until all connections are dropped.
 type abilities struct {
 	generation *atomic.Uint64 // see dropConnections
 
@@ -39,48 +30,49 @@ type abilities struct {
 	hasAnswered atomic.Bool   // a trial, at any time
 	hangUps     atomic.Int32  // trials that broke their connection before that. Some proxies do so for a command that they don't know
 	isInDoubt   atomic.Bool   // a trial has failed only because the store took no writes just then
-	setbacks    atomic.Uint64 // how often a connection was found that can't claim groups
+	hasGivenUp  atomic.Bool   // see giveUpGroups
+	setbacks    atomic.Uint64 // how often a connection was found that can't use the command
 
 	mu      sync.Mutex
-	least   ability
+	allCan  bool
 	isKnown bool
 	knownIn uint64 // a generation
 }
 
-// note records what a connection can do.
-func (a *abilities) note(can ability) {
+// note records whether a connection can use MSETEX.
+func (a *abilities) note(can bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if can < claimsGroups {
+	if !can {
 		a.setbacks.Add(1)
 	}
 	generation := a.generation.Load()
 	if a.isKnown && a.knownIn == generation {
-		can = min(can, a.least)
+		can = can && a.allCan
 	}
-	a.least, a.isKnown, a.knownIn = can, true, generation
+	a.allCan, a.isKnown, a.knownIn = can, true, generation
 }
 
-// ofAll returns what all connections can do, and whether there is one.
-func (a *abilities) ofAll() (can ability, isKnown bool) {
+// ofAll reports whether all connections can use MSETEX, and whether there is one.
+func (a *abilities) ofAll() (can, isKnown bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.isKnown || a.knownIn != a.generation.Load() {
-		return noGroups, false
+		return false, false
 	}
-	return a.least, true
+	return a.allCan, true
 }
 
 // hasMSETEX reports whether ids may be written with that command.
 func (a *abilities) hasMSETEX() bool {
 	can, _ := a.ofAll()
-	return can >= settlesGroups
+	return can && !a.hasGivenUp.Load()
 }
 
 // forClaim returns the first word of the commands that claim groups, or nil if some connection can't do that.
 func (a *abilities) forClaim() *guardedWord {
 	word := &guardedWord{a, a.setbacks.Load()}
-	if can, _ := a.ofAll(); can < claimsGroups {
+	if !a.hasMSETEX() {
 		return nil
 	}
 	return word
@@ -103,18 +95,18 @@ func (w *guardedWord) MarshalBinary() ([]byte, error) {
 	return []byte("msetex"), nil
 }
 
-// tryGroups finds out what a new connection can do. info is its server's.
+// tryGroups finds out whether a new connection can use MSETEX. info is its server's.
 func (s *backend) tryGroups(ctx context.Context, conn *redis.Conn, info map[string]string) error {
 	a := &s.abilities
-	switch least, isKnown := a.ofAll(); {
-	case !s.cfg.MSETEX, isKnown && least == noGroups, info["role"] == "slave": // a replica refuses any write
-		a.note(noGroups)
+	switch allCan, isKnown := a.ofAll(); {
+	case !s.cfg.MSETEX, a.hasGivenUp.Load(), isKnown && !allCan, info["role"] == "slave": // a replica refuses any write
+		a.note(false)
 		return nil
 	case info["cluster_enabled"] == "1":
-		s.giveUpGroups(noGroups, "a cluster refuses a command for several hash slots")
+		s.giveUpGroups("a cluster refuses a command for several hash slots")
 		return nil
 	case !a.hasAnswered.Load() && a.hangUps.Load() >= 2: // once is no sign: a restart of the store causes that, too
-		s.giveUpGroups(noGroups, "it closes the connection after that command")
+		s.giveUpGroups("it closes the connection after that command")
 		return nil
 	}
 	can, err := trial(ctx, conn, fmt.Sprintf("%strial:%s:%d:", prefix, s.process, a.trials.Add(1)))
@@ -126,14 +118,14 @@ func (s *backend) tryGroups(ctx context.Context, conn *redis.Conn, info map[stri
 	}
 	a.hasAnswered.Store(true)
 	switch {
-	case can == claimsGroups:
-		a.note(can)
+	case can:
+		a.note(true)
 	case err == nil:
-		s.giveUpGroups(can, "it divides the command among hidden shards")
+		s.giveUpGroups("it divides the command among hidden shards")
 	case isFinal(err) || strings.HasPrefix(err.Error(), "ERR"):
-		s.giveUpGroups(can, refusesMSETEX)
+		s.giveUpGroups(refusesMSETEX)
 	default: // such as OOM
-		a.note(can)
+		a.note(false)
 		a.isInDoubt.Store(true)
 	}
 	return nil
@@ -142,13 +134,15 @@ func (s *backend) tryGroups(ctx context.Context, conn *redis.Conn, info map[stri
 // refusesMSETEX stands for the store's own error, which would quote the command's names.
 const refusesMSETEX = "it does not know that command, or does not allow it"
 
-// giveUpGroups records that the store can't claim groups, and tells the user once.
-func (s *backend) giveUpGroups(can ability, why string) {
-	s.abilities.note(can)
-	s.hasNoGroups.Do(func() {
+// giveUpGroups ends the use of MSETEX until a restart, and tells the user once. It must not come back by itself with a newer
+// server: the user has been told that it is not used, and other nodes may still lack it.
+func (s *backend) giveUpGroups(why string) {
+	isFirst := !s.abilities.hasGivenUp.Swap(true)
+	s.abilities.note(false)
+	if isFirst {
 		notice.StoreHasNoGroups.Log(s.cfg.Log, zap.String("reason", why))
 		s.warn(notice.StoreHasNoGroups.Text + " (" + why + ")")
-	})
+	}
 }
 
 // retryGroups is called when the store takes writes. If it did not during a trial, new connections are made, and tried.
@@ -162,7 +156,7 @@ func (s *backend) retryGroups() {
 const trialSize = 32
 
 // trial tries MSETEX with names of its own, and removes them again. Its error is one of the connection, or else the first refusal.
-func trial(ctx context.Context, conn *redis.Conn, stem string) (ability, error) {
+func trial(ctx context.Context, conn *redis.Conn, stem string) (works bool, err error) {
 	names, values := make([]string, trialSize), slices.Repeat([]string{"1"}, trialSize)
 	for i := range names {
 		names[i] = fmt.Sprint(stem, i)
@@ -180,14 +174,13 @@ func trial(ctx context.Context, conn *redis.Conn, stem string) (ability, error) 
 	cmds, refusal := pipe.Exec(ctx)
 	for _, cmd := range cmds {
 		if err := cmd.Err(); err != nil && !isAnswer(err) {
-			return noGroups, err
+			return false, err
 		}
 	}
-	switch {
-	case settle.Val() != "1" || afterSettle.Val() != trialSize: // or it has put all names on one shard
-		return noGroups, refusal
-	case take.Err() != nil || claim.Val() != "0" || afterClaim.Val() != 1:
-		return settlesGroups, refusal
+	claimsNone := take.Err() == nil && claim.Val() == "0" && afterClaim.Val() == 1
+	setsAll := settle.Val() == "1" && afterSettle.Val() == trialSize // not so if it has put all names on one shard
+	if claimsNone && setsAll {
+		return true, nil
 	}
-	return claimsGroups, nil
+	return false, refusal
 }

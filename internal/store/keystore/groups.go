@@ -43,7 +43,7 @@ func isRefusedGroup(cmd redis.Cmder) bool {
 func (s *backend) noteRefusedGroups(cmds []redis.Cmder) (wasRefused bool) {
 	wasRefused = slices.ContainsFunc(cmds, isRefusedGroup)
 	if wasRefused {
-		s.giveUpGroups(noGroups, refusesMSETEX)
+		s.giveUpGroups(refusesMSETEX)
 	}
 	return wasRefused
 }

@@ -194,7 +194,7 @@ func TestAServiceThatSplitsCommands(t *testing.T) {
 		store.behave(func(_ int, command []string) []string { return split.Script(command) })
 		s := byHand(t, allowMSETEX, store.addr)
 		s.keep(t, 1, "abc", 10)
-		expect(t, "commands", store.commandsFor(), "set nx", "set nx", "set nx", "msetex 3")
+		expect(t, "commands", store.commandsFor(), "set nx", "set nx", "set nx", "set", "set", "set")
 		other := byHand(t, allowMSETEX, store.addr)
 		expect(t, "with a repeat", other.claim(t, 2, "dbe"), "mine", "@11", "mine")
 		s.expectNoWarning(t)
@@ -202,7 +202,8 @@ func TestAServiceThatSplitsCommands(t *testing.T) {
 
 		if split.AnyCounts {
 			control := byHand(t, allowMSETEX, store.addr)
-			control.abilities.least = claimsGroups
+			control.abilities.allCan = true
+			control.abilities.hasGivenUp.Store(false)
 			expect(t, "the control", control.claim(t, 3, "fbg"), "mine", "mine", "mine")
 		}
 	}
@@ -266,7 +267,9 @@ func TestAStoreWithoutMSETEX(t *testing.T) {
 	s.dropConnections() // as when the server is replaced by a newer one
 	s.ping(t.Context())
 	s.keep(t, 2, "cd", 12)
-	expect(t, "with the new server", store.commandsFor(), "msetex 2 nx", "msetex 2")
+	expect(t, "with the new server", store.commandsFor(), "set nx", "set nx", "set", "set")
+	byHand(t, allowMSETEX, store.addr).keep(t, 3, "ef", 14)
+	expect(t, "after a restart", store.commandsFor(), "msetex 2 nx", "msetex 2")
 }
 
 func TestTheRightToMSETEXIsTakenAway(t *testing.T) {

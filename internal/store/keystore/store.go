@@ -113,7 +113,6 @@ type backend struct {
 	mayEvict      sync.Once     // logged: only CONFIG GET shows that a server may evict ids
 	evicting      sync.Once     // logged
 	mayNotAsk     sync.Once     // logged: a node of a cluster refuses ASKING
-	hasNoGroups   sync.Once     // logged: Config.MSETEX is set in vain
 	refusals      sync.Map      // the first error of each kind of command that was refused permanently
 	fill          atomic.Uint64 // the bits of Stats.Fill
 	since         atomic.Int64  // since when the store has lost no ids; 0 if that must be asked
