@@ -178,9 +178,9 @@ func TestRestoreAfterTheOriginalsHaveExpired(t *testing.T) {
 func TestFindCountsACopyBehindSinceWhateverItsTimestamp(t *testing.T) {
 	l := newLongTopic(t)
 	l.store(sentPayment("a", "1", 5, 0), sentPayment("late", "1", 5, 3*lastWeek))
-	l.run(findPayments+"--id late --since 2h", 0, "late: 1 stored", "stored at 0/2001")
+	l.run(findPayments+"--id late --since 2h", 0, "late: 1 stored", "stored at 0/2001", "!search without --since")
 
 	// The conflict makes it read the last old payments, too. They lie before --since.
 	l.skip(letterOf(sentPayment("a", "1", 99, 1), oldPayments, true))
-	l.run(findPayments+"--id a --id late --id old0-1999 --since 2h", 1, "late: 1 stored", "old0-1999: not found")
+	l.run(findPayments+"--id a --id late --id old0-1999 --since 2h", 1, "late: 1 stored", "old0-1999: not found", "search without --since")
 }

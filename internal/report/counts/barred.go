@@ -24,6 +24,9 @@ const (
 	Unlikely     Interest = iota // only a failed write would show it
 	Possible                     // unless the client is a bystander
 	UntilSuccess                 // unless a write of the client has succeeded, on any connection and to any topic
+	// OnOtherConnection is UntilSuccess if the client has asked for a producer id elsewhere, and is no bystander. Java asks for
+	// that over its bootstrap connection, and for its topics over another.
+	OnOtherConnection
 	Likely
 )
 
@@ -46,11 +49,13 @@ func (all *Failures) Bar(to Target, code int16, interest Interest, now time.Time
 
 // wantsToWrite adds what the client's other connections have shown to the interest of one. The caller holds mu.
 func (all *Failures) wantsToWrite(to Target, interest Interest) bool {
-	switch interest {
+	switch client := to.clientOnly(); interest {
 	case Possible:
-		return !all.bystanders[to.clientOnly()]
+		return !all.bystanders[client]
 	case UntilSuccess:
-		return !all.writers[to.clientOnly()]
+		return !all.writers[client]
+	case OnOtherConnection:
+		return all.producers[client] && !all.bystanders[client] && !all.writers[client]
 	}
 	return interest == Likely
 }
@@ -93,6 +98,13 @@ func (all *Failures) NoteBystander(client Target) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.bystanders.add(client)
+}
+
+// NoteProducer records that a client has asked for a producer id.
+func (all *Failures) NoteProducer(client Target) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.producers.add(client)
 }
 
 // NoteWriter records that a write of a client has succeeded.

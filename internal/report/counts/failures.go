@@ -90,6 +90,7 @@ type Failures struct {
 	topics     map[Target]topicErrors // by topicOnly
 	asking     map[Target]asking      // by topicOnly
 	bystanders clientSet
+	producers  clientSet // they have asked for a producer id
 	writers    clientSet // a write of theirs has succeeded
 }
 

@@ -28,6 +28,9 @@ func (r *Report) String() string {
 	}
 	if r.Since != nil {
 		fmt.Fprintf(&b, "looked for messages since %s\n", *r.Since)
+		if slices.ContainsFunc(r.IDs, func(s *Story) bool { return !s.Found }) {
+			b.WriteString("  a message can have an older timestamp, as one that was put back does: search without --since before you send it again\n")
+		}
 	}
 	r.Topic.write(&b)
 	if r.WithoutID > 0 {

@@ -23,6 +23,7 @@ func (s *Pipeline) NoteRequest(key, version int16, body []byte) {
 	case kmsg.InitProducerID:
 		s.isProducer.Store(true)
 		s.askedForID.Store(true)
+		s.client.Counts().Failures.NoteProducer(counts.Target{Client: s.client.Name(), Host: s.client.Host})
 		return
 	case kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry:
 		return
@@ -91,10 +92,12 @@ func (s *Pipeline) interestIn(topic string, code int16) counts.Interest {
 	switch {
 	case s.isNamedByRule(topic):
 		return interest
-	case s.askedForID.Load() && s.succeededAt.Load() == 0:
+	case s.succeededAt.Load() != 0:
+		return counts.Unlikely
+	case s.askedForID.Load():
 		return counts.UntilSuccess
 	}
-	return counts.Unlikely
+	return counts.OnOtherConnection
 }
 
 // isNamedByRule reports whether an enforced rule says that a topic should exist. A pattern does not say that.

@@ -68,17 +68,22 @@ func TestWhenAMissingTopicMeansThatWritesFail(t *testing.T) {
 	id := r.producerID(asks("two connections", "january"))
 	r.produce(r.dial("two connections"), batch(id, 0, "c"))
 	r.ask(asks("consumer", "refunds"), &kmsg.FindCoordinatorRequest{CoordinatorKey: "group"})
+	asks("a consumer with a producer's id", "refunds-2")
+	r.producerID(r.dial("a consumer with a producer's id"))
+	r.ask(r.dial("a consumer with a producer's id"), &kmsg.FindCoordinatorRequest{CoordinatorKey: "group"})
 
 	// These ask last. So once they fail, the others have asked for long enough, too.
 	asks("named by a rule", "refunds")
 	r.producerID(asks("misspelt", "ordres"))
+	asks("misspelt in Java", "ordres")
+	r.producerID(r.dial("misspelt in Java"))
 	refused := batch(-1, 0, "d")
 	refused.Topic = "february"
 	r.produce(asks("refused", refused.Topic), refused)
-	want := []string{"misspelt", "named by a rule", "refused"}
+	want := []string{"misspelt", "misspelt in Java", "named by a rule", "refused"}
 
 	var failing []string
-	r.eventually("three clients fail", func() bool {
+	r.eventually("the last clients fail", func() bool {
 		for _, a := range all {
 			r.ask(a.conn, &kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: &a.topic}}})
 		}
