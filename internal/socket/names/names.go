@@ -27,6 +27,9 @@ const maxHosts = 4096
 type Dialer struct {
 	// LookUp asks the name servers; nil for those of the system. It is set in tests.
 	LookUp func(ctx context.Context, name string) ([]netip.Addr, error)
+	// IsInUse reports whether the caller's connections work; nil for never. The last answer then stands even if a name server
+	// says that the name does not exist. Otherwise it does not, since another pod may have the address by now.
+	IsInUse func() bool
 
 	mu       sync.Mutex
 	hosts    recent.Map[string, *host]
@@ -35,7 +38,8 @@ type Dialer struct {
 
 // host is what is known of a name.
 type host struct {
-	last      []netip.Addr // nil if there has been no answer, or the name does not exist
+	last      []netip.Addr // nil if there has been no answer
+	isDenied  bool         // the newest answer says that the name does not exist
 	isAssumed bool         // last was used in the place of a newer answer, which has not come yet
 	question  *question    // nil unless one is open
 }
@@ -54,7 +58,7 @@ func (d *Dialer) Resolve(ctx context.Context, name string) ([]netip.Addr, error)
 	}
 	d.mu.Lock()
 	h := d.hostOf(name)
-	q, isKnown := d.ask(name, h), h.last != nil
+	q, isKnown := d.ask(name, h), d.isKnown(h)
 	d.mu.Unlock()
 
 	var isLate <-chan time.Time
@@ -73,11 +77,16 @@ func (d *Dialer) Resolve(ctx context.Context, name string) ([]netip.Addr, error)
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if h.last == nil {
+	if !d.isKnown(h) {
 		return nil, cmp.Or(err, unanswered(name, context.DeadlineExceeded))
 	}
 	h.isAssumed = h.isAssumed || err != nil
 	return h.last, nil
+}
+
+// isKnown reports whether a name has a last answer that may be used. The lock is held.
+func (d *Dialer) isKnown(h *host) bool {
+	return h.last != nil && (!h.isDenied || d.IsInUse != nil && d.IsInUse())
 }
 
 // unanswered returns the error that package net gives if a context ends during a lookup.
@@ -135,11 +144,10 @@ func (d *Dialer) note(h *host, answer []netip.Addr, err error) {
 	if err == nil {
 		isGone := func(ip netip.Addr) bool { return !slices.Contains(answer, ip) }
 		d.hasMoved = d.hasMoved || h.isAssumed && slices.ContainsFunc(h.last, isGone)
-		h.last, h.isAssumed = answer, false
+		h.last, h.isDenied, h.isAssumed = answer, false, false
 	}
-	// That the name does not exist is an answer, too. Another pod may have its address by now.
 	if failure, ok := errors.AsType[*net.DNSError](err); ok && failure.IsNotFound {
-		h.last, h.isAssumed = nil, false
+		h.isDenied, h.isAssumed = true, false
 	}
 }
 

@@ -82,6 +82,18 @@ func TestTheLastAnswerStandsIn(t *testing.T) {
 	})
 }
 
+func TestADeniedNameStandsWhileItsHostIsInUse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, isInUse := server{answer: "10.0.0.1"}, true
+		d := &Dialer{LookUp: s.lookUp, IsInUse: func() bool { return isInUse }}
+		expectResolved(t, t.Context(), d, "[10.0.0.1] <nil> after 0s")
+		s.set("unknown", 0)
+		expectResolved(t, t.Context(), d, "[10.0.0.1] <nil> after 0s")
+		isInUse = false
+		expectResolved(t, t.Context(), d, "[] lookup store: unknown after 0s")
+	})
+}
+
 func TestAnAnswerOutlivesItsCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := server{answer: "10.0.0.1", delay: 5 * time.Second}

@@ -130,29 +130,34 @@ func TestALateAnswerLeadsToTheNewMaster(t *testing.T) {
 	expect(t, "who has the next claim", []string{former.Do(t, "exists", b), next.Do(t, "exists", b)}, "0", "1")
 }
 
-// One connection is busy, so a claim needs another. The name has gone meanwhile.
+// One connection is busy, so a claim needs another. The name server says by now that the name does not exist.
 func TestALookupThatFailsLeavesTheConnections(t *testing.T) {
 	t.Parallel()
-	store, dns := startService(t), newNameServer(0)
-	s := byHand(t, dns.use, named(store.addr))
-	isHeld, release, ended := make(chan struct{}), make(chan struct{}), make(chan error)
-	store.behave(func(_ int, command []string) []string {
-		if slices.Contains(command, nameOf(keys.Key{'h', 1})) {
-			close(isHeld)
-			<-release
+	for _, hasLastAnswer := range []bool{true, false} {
+		store, dns := startService(t), newNameServer(0)
+		s := byHand(t, dns.use, named(store.addr))
+		if !hasLastAnswer { // as for a node that has not been met yet
+			s.names.IsInUse = nil
 		}
-		return command
-	})
-	go func() { ended <- s.Claim(t.Context(), []*Batch{batch(1, "h")}) }()
-	<-isHeld
-	dns.address.Store(new("unknown"))
-	err := s.Claim(t.Context(), []*Batch{batch(2, "a")})
-	close(release)
-	if first := <-ended; first != nil || !names.IsLookupError(err) {
-		t.Fatalf("the first claim: %v; the second: %v", first, err)
-	}
-	s.checkHealth(t.Context())
-	if err := s.Claim(t.Context(), []*Batch{batch(3, "b")}); err != nil {
-		t.Error(err)
+		isHeld, release, ended := make(chan struct{}), make(chan struct{}), make(chan error)
+		store.behave(func(_ int, command []string) []string {
+			if slices.Contains(command, nameOf(keys.Key{'h', 1})) {
+				close(isHeld)
+				<-release
+			}
+			return command
+		})
+		go func() { ended <- s.Claim(t.Context(), []*Batch{batch(1, "h")}) }()
+		<-isHeld
+		dns.address.Store(new("unknown"))
+		err := s.Claim(t.Context(), []*Batch{batch(2, "a")})
+		close(release)
+		if first := <-ended; first != nil || hasLastAnswer && err != nil || !hasLastAnswer && !names.IsLookupError(err) {
+			t.Fatalf("with a last answer: %t; the first claim: %v; the second: %v", hasLastAnswer, first, err)
+		}
+		s.checkHealth(t.Context())
+		if err := s.Claim(t.Context(), []*Batch{batch(3, "b")}); err != nil {
+			t.Error(err)
+		}
 	}
 }

@@ -135,6 +135,7 @@ func newBackend(cfg Config) (*backend, error) {
 	s := &backend{cfg: cfg, near: near, process: rand.Text(), wake: make(chan struct{}, 1), ended: make(chan struct{})}
 	s.unconfirmed = make(map[*update]bool)
 	s.names.LookUp = cfg.LookUp
+	s.names.IsInUse = func() bool { return s.down.Load() == nil }
 	s.abilities.generation = &s.generation
 	s.lanes = newLanes(s.timeout())
 	s.patience = newPatience(s.timeout())
