@@ -30,6 +30,7 @@ type Batch struct {
 	Limit    int64 // UPSTREAM_GIVE_UP
 	Failures int   // how often the store has failed it
 
+	IsIdempotent bool
 	// HasLeft says that its client has closed the connection. That client can't learn of a success, and may send newer values.
 	HasLeft        bool
 	IsShuttingDown bool
@@ -66,6 +67,18 @@ func AfterFailure(b Batch, o Outage) Verdict {
 func EndsFillingWait(b Batch, o Outage) bool {
 	hasMetOutage := o.State == Back && o.EndedAgo < b.Age
 	return hasMetOutage && b.mustEnd()
+}
+
+// minBacklog is the age of a batch from which a backlog may lie behind it: half a second.
+const minBacklog = 500e6
+
+// EndsConnection reports whether a batch that fails takes its connection with it, if further requests follow it there.
+//
+// While it has waited, its client has gone on sending. These batches are younger, and some have not even arrived. The store may be
+// back in a moment, and they would then be stored ahead of the retry. Nobody can see where they end, except by ending the
+// connection. An idempotent producer needs none of this, since its sequence numbers are checked.
+func EndsConnection(b Batch, o Outage) bool {
+	return b.Age >= minBacklog && !b.IsIdempotent && o.State != Full
 }
 
 func (b Batch) mustEnd() bool { return b.Age >= b.Limit || b.HasLeft || b.IsShuttingDown }

@@ -53,3 +53,22 @@ func TestEndsFillingWait(t *testing.T) {
 		}
 	}
 }
+
+func TestEndsConnection(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		Batch
+		State
+		want bool
+	}{
+		{"it has waited", Batch{Age: minBacklog}, Down, true},
+		{"it has waited for lost ids", Batch{Age: minBacklog}, Back, true},
+		{"it fails at once", Batch{}, Down, false},
+		{"it is idempotent", Batch{Age: minBacklog, IsIdempotent: true}, Down, false},
+		{"the store is full", Batch{Age: minBacklog}, Full, false},
+	} {
+		if got := EndsConnection(c.Batch, Outage{State: c.State}); got != c.want {
+			t.Errorf("%s: %t", c.name, got)
+		}
+	}
+}

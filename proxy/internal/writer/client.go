@@ -219,7 +219,7 @@ func (s *Set) ClientGone() (busy []*Writer) {
 		if w.added > w.answered {
 			busy = append(busy, w)
 		}
-		if w.failure != nil && s.conn.HasPassed(w.failure.arrived) {
+		if w.failure != nil && !w.isSealed && s.conn.HasPassed(w.failure.arrived) {
 			w.failure = nil
 		}
 	}

@@ -17,6 +17,18 @@ type failure struct {
 	isOwn bool // see Result.IsOwnError
 }
 
+// Seal makes the error with which the job is about to fail last: each further batch of the connection for its partition gets it,
+// too. The caller must then end the connection. If no request has followed the oldest, Seal does nothing, and returns false.
+func (j *Job) Seal() (isSealed bool) {
+	c := j.set.conn
+	c.Lock()
+	defer c.Unlock()
+	if c.Queued(1) != nil || !c.HasPassed(c.Mark()) {
+		j.writer.isSealed = true
+	}
+	return j.writer.isSealed
+}
+
 // failAs is fail for an error that may be the filter's. Then no broker has refused the parts behind the filter's, either.
 func (s *Set) failAs(w *Writer, a wire.PartitionResponse, isOwn bool) {
 	if isOwn {
@@ -50,7 +62,7 @@ func (s *Set) failureOf(w *Writer) *wire.PartitionResponse {
 		return &lost
 	case f == nil:
 		return nil
-	case s.gone:
+	case s.gone, w.isSealed:
 	case s.isUnanswered(f.request):
 		f.arrived = s.conn.Mark()
 	case s.conn.HasPassed(f.arrived) && s.cfg.Clock.Now() >= f.until:

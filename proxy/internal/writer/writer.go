@@ -204,7 +204,8 @@ type Writer struct {
 	holds []*Set
 	lag   lag
 
-	failure *failure // nil once the client knows of it
+	failure  *failure // nil once the client knows of it
+	isSealed bool     // the failure lasts; see Job.Seal
 
 	stored int    // for the status page: how many parts are stored
 	used   uint32 // and when the last one came

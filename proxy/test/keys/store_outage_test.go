@@ -150,6 +150,24 @@ func TestALongOutageOfTheStoreGivesErrorsAtOnce(t *testing.T) {
 	Expect(t, "they have not waited", time.Since(began) < wait.Limit, true)
 }
 
+// A batch has waited in vain, and the store comes back. The client's backlog is still on its way, and must not overtake the retry.
+func TestNoBacklogOvertakesABatchThatHasWaitedInVain(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	way := newBreaking(t, server)
+	r := NewRig(t, Sharing(t, way.Server), impatient)
+	c := r.Dial(t)
+	Expect(t, "with the store", c.Produce(rows("k=a#1"))[0].Code, 0)
+	way.isBroken.Store(true)
+	Expect(t, "codes", sendAll(c, rows("k=b#2"), rows("k=c#3"))(), []int16{wire.RequestTimedOut, wire.RequestTimedOut})
+	way.isBroken.Store(false)
+	Eventually(t, "the store is back", func() bool { return !r.KeyStats().StoreDown })
+	c.SendQuietly(rows("k=d#4")) // the connection may have ended
+	c.MustBeClosed()
+	Expect(t, "the retries", sendAll(r.Dial(t), rows("k=b#2"), rows("k=c#3"), rows("k=d#4"))(), []int16{0, 0, 0})
+	Expect(t, "values", r.Values(t), "abcd")
+}
+
 // The store passes each check of its health, and hangs up on each claim.
 func TestAStoreThatFlapsHoldsNoBatchForEver(t *testing.T) {
 	t.Parallel()

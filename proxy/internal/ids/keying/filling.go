@@ -30,6 +30,7 @@ const (
 func (j *job) awaitIDs() error {
 	for pause := firstPoll; j.mustWait(); pause = min(2*pause, longestPoll) {
 		if j.isLateForIDs() {
+			j.keepBacklogBehind()
 			return errLateForIDs
 		}
 		j.beginWait()

@@ -41,8 +41,12 @@ func (j *job) awaitReturn() bool {
 	j.w.LeaveRound()
 	defer j.awaitStore()()
 	for pause := firstPoll; ; pause = min(2*pause, longestPoll) {
-		if verdict := hold.AfterFailure(j.held(), j.cfg.Keys.StoreOutage()); verdict != hold.Wait {
-			return verdict == hold.TryAgain
+		switch hold.AfterFailure(j.held(), j.cfg.Keys.StoreOutage()) {
+		case hold.TryAgain:
+			return true
+		case hold.Fail:
+			j.keepBacklogBehind()
+			return false
 		}
 		select {
 		case <-time.After(pause):
@@ -52,12 +56,20 @@ func (j *job) awaitReturn() bool {
 	}
 }
 
+// keepBacklogBehind is called before a job that has waited gets its error. No later batch of the client may overtake its retry.
+func (j *job) keepBacklogBehind() {
+	if hold.EndsConnection(j.held(), j.cfg.Keys.StoreOutage()) && j.w.Seal() {
+		j.client.Conn.StopReading()
+	}
+}
+
 // held describes the job for the core.
 func (j *job) held() hold.Batch {
 	return hold.Batch{
 		Age:            j.cfg.Clock.Now() - j.w.Parts[0].Request.Since,
 		Limit:          int64(j.cfg.GiveUp),
 		Failures:       j.storeFailures,
+		IsIdempotent:   j.kb.Producer.ID >= 0,
 		HasLeft:        j.client.Disconnected.Load(),
 		IsShuttingDown: j.cfg.Draining.Load(),
 	}
