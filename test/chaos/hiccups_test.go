@@ -89,8 +89,11 @@ func payThrough(t *testing.T, cluster *kafka.Cluster, store string, fault func()
 	each(everybody, (*hotProducer).awaitProgress)
 	errorsBefore := errorsOf(t, control)
 
-	fault()
-	each(everybody, (*hotProducer).awaitProgress)
+	// A short fault misses the control if all its batches are on their way to Kafka just then.
+	for tries := 0; tries == 0 || tries < 5 && errorsOf(t, control) == errorsBefore; tries++ {
+		fault()
+		each(everybody, (*hotProducer).awaitProgress)
+	}
 	each(everybody, (*hotProducer).stop)
 
 	for _, p := range payers {
