@@ -54,7 +54,8 @@ func TestBatchesWaitForTheStoreInTheirOrder(t *testing.T) {
 	Expect(t, "values", r.Values(t), "abcd")
 }
 
-// breaking is a way to a store. It hangs up on the first command that matches, and on all others until it is mended.
+// breaking is a way to a store. It refuses the first command that matches, and all others until it is mended. If it hung up
+// instead, the client library would try again, and the call might never fail.
 type breaking struct {
 	*redis.Server
 	matches  atomic.Pointer[func(command []string) bool]
@@ -68,7 +69,7 @@ func newBreaking(t *testing.T, server *redis.Server) *breaking {
 			b.isBroken.Store(true)
 		}
 		if b.isBroken.Load() {
-			return nil
+			return []string{"eval", "return redis.error_reply('BUSY the store is broken')", "0"}
 		}
 		return command
 	})}
