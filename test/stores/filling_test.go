@@ -25,7 +25,7 @@ func startKafka(t testing.TB) *kafka.Cluster {
 func startPod(t testing.TB, k *kafka.Cluster, topic, store, rebuild string) *gate.Gate {
 	t.Helper()
 	return gate.Start(t, binary, k.Bootstrap(), "127.0.0.1", "IDEMPOTENCY_KEYS="+topic+" header:id enforce",
-		"IDEMPOTENCY_STORE="+store, "IDEMPOTENCY_REBUILD="+rebuild, "LOG_LEVEL=info")
+		"IDEMPOTENCY_STORE="+withGroups(store), "IDEMPOTENCY_REBUILD="+rebuild, "LOG_LEVEL=info")
 }
 
 // recordsIn returns how many records a topic has.

@@ -76,7 +76,18 @@ func startBroker(t *testing.T) *broker {
 
 func (b *broker) startGate(t *testing.T, store string) *gate.Gate {
 	t.Helper()
-	return gate.Start(t, binary, b.ListenAddrs(), "127.0.0.1", "IDEMPOTENCY_KEYS="+keyed+" header:id enforce", "IDEMPOTENCY_STORE="+store, "LOG_LEVEL=info")
+	return gate.Start(t, binary, b.ListenAddrs(), "127.0.0.1", "IDEMPOTENCY_KEYS="+keyed+" header:id enforce", "IDEMPOTENCY_STORE="+withGroups(store), "LOG_LEVEL=info")
+}
+
+// withGroups adds msetex=on to a store's URL, if its engine has that command. The other engines cover the default.
+func withGroups(url string) string {
+	switch {
+	case !redis.Chosen().HasMSETEX():
+		return url
+	case strings.Contains(url, "?"):
+		return url + "&msetex=on"
+	}
+	return url + "?msetex=on"
 }
 
 func newClient(t testing.TB, addr string, opts ...kgo.Opt) *kgo.Client {

@@ -52,7 +52,10 @@ func InBothStores(t *testing.T, test func(t *testing.T, store func(*proxy.Config
 func Sharing(t *testing.T, server *redis.Server) func(*proxy.Config) {
 	return func(c *proxy.Config) {
 		ByHeader(c)
-		store, err := keystore.Open(keystore.Config{Addresses: []string{server.Addr}, Window: c.Keys.Window, Bytes: c.Keys.Bytes, Log: zap.NewNop(), Timeout: wait.Limit})
+		store, err := keystore.Open(keystore.Config{
+			Addresses: []string{server.Addr}, MSETEX: redis.Chosen().HasMSETEX(),
+			Window: c.Keys.Window, Bytes: c.Keys.Bytes, Log: zap.NewNop(), Timeout: wait.Limit,
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
