@@ -166,6 +166,15 @@ func (d *Dialer) HasMoved() bool {
 	return hasMoved
 }
 
+// Forget drops all last answers. So the next connection to each name waits for a name server.
+func (d *Dialer) Forget() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, h := range d.hosts.All {
+		h.last, h.isAssumed = nil, false
+	}
+}
+
 // IsLookupError reports whether a name has had no address, so that no server was tried.
 func IsLookupError(err error) bool {
 	_, is := errors.AsType[*net.DNSError](err)

@@ -34,8 +34,12 @@ func (s *backend) leaveFormerAddresses() {
 
 // dropConnectionsAfter drops the connections after an error, unless only a lookup has failed. That says nothing about them, and
 // no new one could replace them.
+//
+// The last answers go with them. The error may be a failover, and the old address would then lead to a former master, which may
+// still take writes. Its ids are not those of the other Oncegates.
 func (s *backend) dropConnectionsAfter(err error) {
 	if !names.IsLookupError(err) {
+		s.names.Forget()
 		s.dropConnections()
 	}
 }

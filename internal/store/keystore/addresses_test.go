@@ -113,7 +113,8 @@ func TestALateAnswerLeadsToTheNewMaster(t *testing.T) {
 	s := byHand(t, dns.use, named(former.Addr))
 
 	dns.address.Store(new("silent"))
-	former.Do(t, "client", "kill", "type", "normal")
+	s.dropConnections() // new ones are needed, although none has failed
+	s.single.disconnect()
 	s.checkHealth(t.Context())
 	s.keep(t, 1, "a", 5)
 	if stats := s.Stats(); stats.Errors > 0 {
@@ -128,6 +129,22 @@ func TestALateAnswerLeadsToTheNewMaster(t *testing.T) {
 	s.claim(t, 2, "b")
 	b := nameOf(keys.Key{'b', 1})
 	expect(t, "who has the next claim", []string{former.Do(t, "exists", b), next.Do(t, "exists", b)}, "0", "1")
+}
+
+// The server restarts while no name server answers. It may be a former master by now.
+func TestAFailureEndsTheUseOfTheLastAnswer(t *testing.T) {
+	t.Parallel()
+	server, dns := redis.Start(t), newNameServer(0)
+	s := byHand(t, dns.use, named(server.Addr))
+	server.Kill()
+	server.Restart(t)
+	for _, answer := range []string{"silent", "127.0.0.1"} {
+		dns.address.Store(&answer)
+		s.checkHealth(t.Context())
+		if stats := s.Stats(); stats.Down != (answer == "silent") {
+			t.Errorf("with the answer %s: %+v", answer, stats)
+		}
+	}
 }
 
 // One connection is busy, so a claim needs another. The name server says by now that the name does not exist.
