@@ -94,6 +94,7 @@ var allowed = map[string]string{
 	"internal/socket/names":               "",
 	"internal/socket/peer":                "",
 	"internal/socket/pool":                "",
+	"internal/socket/refusing":            "",
 	"internal/socket/ports":               "",
 	"internal/store/journal":              "frame keys stamp",
 	"internal/store/keystore":             "certs filling flow hold keys names refill replay sizing",
@@ -104,7 +105,9 @@ var allowed = map[string]string{
 	"proxy/internal/conn/budget":          "",
 	"proxy/internal/conn/endpoint":        "frame topics upstream",
 	"proxy/internal/conn/intake":          "budget clock frame peer",
-	"proxy/internal/conn/listen":          "clock dedup endpoint peer ports topics upstream",
+	"proxy/internal/conn/listen":          "clock dedup endpoint liveness peer ports refusing topics upstream",
+	"proxy/internal/conn/liveness":        "reach",
+	"proxy/internal/conn/liveness/reach":  "",
 	"proxy/internal/conn/login":           "credentials frame notices upstream",
 	"proxy/internal/conn/relay":           "budget dedup endpoint frame intake listen login pacing peer produce step stopwatch backoff upstream topics",
 	"proxy/internal/conn/relay/pacing":    "",
@@ -149,7 +152,7 @@ var forTests = []string{"proxy/test"}
 
 const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
 
-var cores = []string{"internal/skipped/inbox/lease", "internal/skipped/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/skipped/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/hold", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core"}
+var cores = []string{"internal/skipped/inbox/lease", "internal/skipped/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/skipped/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/hold", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core", "proxy/internal/conn/liveness/reach"}
 
 // files returns the parsed Go files of a folder that are not tests.
 func files(t *testing.T, folder string) map[string]*ast.File {

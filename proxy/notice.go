@@ -40,13 +40,24 @@ func (p *Proxy) noteChangedRules(before, after *keyed.Rules) {
 	}
 }
 
+const (
+	// A broker's partitions get new leaders within electionTime of its death.
+	electionTime = time.Minute
+	// leadersEvery is the number of seconds between two questions for the leaders during that time.
+	leadersEvery = 5
+)
+
 // watchOutages tells the watch for retries when a broker is lost. Clients may then fail before any of their
-// batches has reached Oncegate.
-func (p *Proxy) watchOutages() {
+// batches has reached Oncegate. It also keeps the leaders up to date, so that notices about that broker end.
+func (p *Proxy) watchOutages(now uint32) {
+	hasLostBroker := p.listeners.HasLostBrokerSince(time.Now().Add(-electionTime))
+	if hasLostBroker && now%leadersEvery == 0 {
+		p.cfg.Cluster.Refresh()
+	}
 	broken := p.stats.Reconnects.Load()
 	_, silent := p.cfg.Cluster.Silent()
 	_, unreachable := p.kafka.Unreachable()
-	if broken != p.brokenLinks || silent != nil || unreachable != nil {
+	if broken != p.brokenLinks || silent != nil || unreachable != nil || hasLostBroker {
 		p.receipts.Watch.Resent.NoteOutage(time.Now().UnixMilli())
 	}
 	p.brokenLinks = broken

@@ -207,7 +207,10 @@ func Start(cfg Config) (*Proxy, error) {
 	// When a broker closes a connection, the cluster may have been wiped. It would then keep its cluster
 	// id, but give out the same producer ids again.
 	cfg.Cluster.OnConnect(func(conn net.Conn) func() {
-		return p.ends.Add(conn, func() { p.connGeneration.Add(1) })
+		return p.ends.Add(conn, func() {
+			p.connGeneration.Add(1)
+			p.listeners.NoteClosed()
+		})
 	})
 	cfg.Dialer.Avoid(p.listeners.Own)
 	p.noticeLosses() // STATE_DIR may be full, and the first verdict must show that
@@ -230,6 +233,7 @@ func (p *Proxy) listenConfig() listen.Config {
 		Redirected:     c.Redirected,
 		GiveUp:         c.GiveUp,
 		Network:        c.Network,
+		Jitter:         c.Jitter,
 		Kafka:          p.kafka,
 		Clock:          p.clock,
 		Log:            p.log,

@@ -30,7 +30,7 @@ func (p *Proxy) tick() {
 		p.common.Originals.Sweep(time.Now())
 		p.keys.Sweep(time.Now(), now, uint32(p.cfg.Idle/time.Second))
 		p.noticeLosses()
-		p.watchOutages()
+		p.watchOutages(now)
 		p.stats.Messages.Failures.Sweep(time.Now(), p.cfg.Idle)
 		if p.cfg.Journal != nil && now%trimEvery == 0 {
 			p.receipts.Trim()

@@ -36,6 +36,10 @@ func NewDialer(cfg Config) *Dialer {
 // process listens on an address.
 func (d *Dialer) Avoid(own func(net.Addr) bool) { d.direct.Avoid(own) }
 
+// OnAttempt sets a function that gets the result of each attempt to open a TCP connection to a broker, before TLS and
+// SASL. It does not get attempts that their caller has given up early. It may be called concurrently.
+func (d *Dialer) OnAttempt(f func(addr string, began time.Time, err error)) { d.direct.OnAttempt(f) }
+
 // Authenticates reports whether Dial logs in to the brokers by SASL.
 func (d *Dialer) Authenticates() bool { return d.cfg.SASL.Mechanism != "" }
 

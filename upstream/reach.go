@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 
 	"github.com/IBM/sarama"
 )
@@ -11,6 +12,17 @@ import (
 // Reached records that a client was connected to the broker at addr. This clears an earlier failure,
 // since Oncegate's own connections may not try that address again for a long time.
 func (c *Cluster) Reached(addr string) { c.reach.Connected(addr, nil) }
+
+// Knock opens a TCP connection to the broker at addr, without TLS or SASL. A failure shows in Failing.
+func (c *Cluster) Knock(ctx context.Context, addr string) (net.Conn, error) {
+	attempt, cancel := context.WithTimeout(ctx, c.cfg.DialTimeout)
+	defer cancel()
+	conn, err := c.dialer.direct.ConnectTCP(attempt, addr)
+	if ctx.Err() == nil {
+		c.reach.Knocked(addr, err)
+	}
+	return conn, err
+}
 
 // Failing returns why addresses can't be reached, by address.
 func (c *Cluster) Failing() map[string]string { return c.reach.Failing() }

@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/tls"
 	"net"
+	"syscall"
 
 	"go.uber.org/zap"
 
@@ -27,6 +28,12 @@ func clientNetwork(cfg *config.Config, log *zap.Logger) (func(addr string) (net.
 		if err != nil {
 			return nil, err
 		}
-		return tls.NewListener(l, encrypted), nil
+		return tlsListener{tls.NewListener(l, encrypted), l.(syscall.Conn)}, nil
 	}, nil
+}
+
+// tlsListener gives access to its socket, so that the port can refuse connections while its broker is down.
+type tlsListener struct {
+	net.Listener
+	syscall.Conn
 }

@@ -36,6 +36,7 @@ type Dialer struct {
 	normalise atomic.Bool
 	// isOwnAddr reports whether this process itself listens on an address; nil before Avoid.
 	isOwnAddr atomic.Pointer[func(net.Addr) bool]
+	onAttempt atomic.Pointer[func(addr string, began time.Time, err error)] // nil before OnAttempt
 }
 
 // New returns a dialer. It reads no file yet.
@@ -59,6 +60,9 @@ func CheckTLS(files *certs.Files) error {
 
 // Avoid makes Dial refuse connections that lead to this process itself.
 func (d *Dialer) Avoid(own func(net.Addr) bool) { d.isOwnAddr.Store(&own) }
+
+// OnAttempt sets a function that gets the result of each attempt to open a TCP connection.
+func (d *Dialer) OnAttempt(f func(addr string, began time.Time, err error)) { d.onAttempt.Store(&f) }
 
 // Session is a connection with an authentication that ends at a certain time (KIP-368). The
 // broker closes it at the first request after that.
@@ -105,20 +109,9 @@ func (d *Dialer) Connect(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, &Error{Addr: addr, Step: StepResolve, Err: errors.New("the address is not host:port")}
 	}
-	to, err := pinned(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	conn, err := d.cfg.Network(ctx, to)
-	if err != nil {
-		return nil, d.explainConnect(addr, err)
-	}
-	if own := d.isOwnAddr.Load(); own != nil && (*own)(conn.RemoteAddr()) {
-		conn.Close()
-		return nil, LeadsToOncegate(addr)
-	}
-	if d.certs == nil {
-		return conn, nil
+	conn, err := d.ConnectTCP(ctx, addr)
+	if err != nil || d.certs == nil {
+		return conn, err
 	}
 	cfg, err := d.certs.Config(host)
 	if err != nil {
@@ -131,6 +124,32 @@ func (d *Dialer) Connect(ctx context.Context, addr string) (net.Conn, error) {
 		return nil, d.explainTLS(addr, err)
 	}
 	return tlsConn, nil
+}
+
+// ConnectTCP opens a connection without TLS.
+func (d *Dialer) ConnectTCP(ctx context.Context, addr string) (net.Conn, error) {
+	to, err := pinned(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	conn, err := d.cfg.Network(ctx, to)
+	if err != nil {
+		err = d.explainConnect(addr, err)
+	}
+	// An attempt says nothing of the network if its caller has given up early.
+	isCutShort := (ctx.Err() != nil || TimedOut(err)) && time.Since(began) < d.cfg.DialTimeout/2
+	if report := d.onAttempt.Load(); report != nil && (err == nil || !isCutShort) {
+		(*report)(addr, began, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if own := d.isOwnAddr.Load(); own != nil && (*own)(conn.RemoteAddr()) {
+		conn.Close()
+		return nil, LeadsToOncegate(addr)
+	}
+	return conn, nil
 }
 
 // hosts has the last answer for each broker's name.

@@ -24,6 +24,7 @@ type failure struct {
 	reason string
 	// later is set if connecting worked, but a later step failed.
 	later bool
+	isTLS bool // TCP has worked, but TLS has not
 }
 
 // NewReach returns a Reach that knows of no failure.
@@ -36,6 +37,16 @@ func (r *Reach) Connected(addr string, err error) {
 	r.mu.Unlock()
 	if err != nil || failed && !before.later {
 		r.note(addr, err, false)
+	}
+}
+
+// Knocked records whether a TCP connection to addr was opened. A success says nothing of TLS.
+func (r *Reach) Knocked(addr string, err error) {
+	r.mu.Lock()
+	before := r.failing[addr]
+	r.mu.Unlock()
+	if err != nil || !before.isTLS {
+		r.Connected(addr, err)
 	}
 }
 
@@ -54,7 +65,8 @@ func (r *Reach) note(addr string, err error, later bool) {
 	if err == nil {
 		delete(r.failing, addr)
 	} else {
-		r.failing[addr] = failure{err.Error(), later}
+		e, _ := errors.AsType[*Error](err)
+		r.failing[addr] = failure{reason: err.Error(), later: later, isTLS: e != nil && e.Step == StepTLS}
 	}
 	r.mu.Unlock()
 	switch {

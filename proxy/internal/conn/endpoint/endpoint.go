@@ -133,7 +133,7 @@ func (e *Endpoint) DialAhead(ctx context.Context, requests []byte) (conn net.Con
 		conn, err = e.dialAny(ctx, dial)
 	}
 	if ctx.Err() == nil {
-		e.kafka.noteDial(err)
+		e.kafka.NoteDial(err)
 	}
 	if err != nil {
 		return nil, ends, err
@@ -162,6 +162,7 @@ func (e *Endpoint) dialAddr(ctx context.Context, addr string, requests []byte) (
 // greet does the work of dialAddr on an open connection.
 func (e *Endpoint) greet(ctx context.Context, conn net.Conn, addr string, requests []byte) (net.Conn, error) {
 	e.kafka.Cluster.Reached(addr)
+	e.kafka.OnUse(addr)
 	ahead := &followed{Conn: conn, rest: requests}
 	if !e.kafka.Cluster.Guarded() {
 		id, err := e.kafka.Dialer.ClusterID(ctx, ahead)

@@ -18,6 +18,8 @@ type Kafka struct {
 	Cluster   *upstream.Cluster
 	Bootstrap []string
 	Log       *zap.Logger
+	// OnUse gets each address that a client uses. It may only be set before the first client comes.
+	OnUse func(addr string)
 
 	topics   atomic.Pointer[topics.Table]
 	standbys standbys
@@ -27,7 +29,7 @@ type Kafka struct {
 
 // NewKafka returns a cluster of which no topic is known yet.
 func NewKafka(dialer *upstream.Dialer, cluster *upstream.Cluster, bootstrap []string, log *zap.Logger) *Kafka {
-	k := &Kafka{Dialer: dialer, Cluster: cluster, Bootstrap: bootstrap, Log: log}
+	k := &Kafka{Dialer: dialer, Cluster: cluster, Bootstrap: bootstrap, Log: log, OnUse: func(string) {}}
 	k.topics.Store(topics.New())
 	return k
 }
@@ -58,8 +60,8 @@ type dialResult struct {
 	err   error     // nil after a success
 }
 
-// noteDial records the outcome of an attempt to connect a client.
-func (k *Kafka) noteDial(err error) {
+// NoteDial records the outcome of an attempt to connect a client.
+func (k *Kafka) NoteDial(err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err != nil && k.lastDial.err == nil {

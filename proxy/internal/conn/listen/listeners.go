@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
+	"github.com/oncegate/oncegate/proxy/internal/conn/liveness"
 	"github.com/oncegate/oncegate/proxy/internal/produce/clock"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -29,6 +30,7 @@ type Config struct {
 	Redirected              bool
 	GiveUp                  time.Duration
 	Network                 func(addr string) (net.Listener, error)
+	Jitter                  func(time.Duration) time.Duration
 
 	Kafka *endpoint.Kafka
 	Clock *clock.Clock
@@ -50,6 +52,7 @@ type Listeners struct {
 	bootstrap  net.Listener
 	ipv6       net.Listener // see listenOnIPv6; may be nil
 	stale      staleMetadata
+	monitor    *liveness.Monitor // nil if all ports always accept; see refusal.go
 
 	mu        sync.Mutex
 	byNode    map[int32]*brokerListener
@@ -57,6 +60,7 @@ type Listeners struct {
 	owners    map[int]int32                         // by port: the node id of the broker that had it last
 	routes    map[netip.AddrPort]*endpoint.Endpoint // see Route; nil after a change of the brokers
 	sweeper   *time.Timer                           // nil if nothing lingers
+	reopener  *time.Timer                           // nil unless a port has failed to accept again
 	listed    bool                                  // a list of all brokers has arrived
 	closed    bool
 	// See RememberPorts.
@@ -99,6 +103,7 @@ func New(cfg Config) (*Listeners, error) {
 			return nil, err
 		}
 	}
+	l.watchBrokers()
 	return l, nil
 }
 
@@ -191,6 +196,7 @@ func (l *Listeners) recordBroker(node int32, addr string) bool {
 		l.cfg.Log.Info("a broker has a new address", zap.Int32("broker", node), zap.String("address", addr), zap.String("before", before))
 		b.endpoint.Move(addr)
 		l.routes = nil
+		l.followBrokers()
 	}
 	back := !b.gone.IsZero()
 	b.gone = time.Time{}
@@ -223,7 +229,9 @@ func (l *Listeners) accept(listener net.Listener, target func() *endpoint.Endpoi
 		conn, err := listener.Accept()
 		switch {
 		case err == nil:
-			l.cfg.Serve(conn, target(), dedup.Link(l.links.Add(1)))
+			e := target()
+			l.cfg.Kafka.OnUse(e.Addr()) // some clients connect long before their first request
+			l.cfg.Serve(conn, e, dedup.Link(l.links.Add(1)))
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:
@@ -270,6 +278,9 @@ func isAt(l net.Listener, to *net.TCPAddr) bool {
 
 // Close closes all listeners. Their connections stay open.
 func (l *Listeners) Close() {
+	if l.monitor != nil {
+		l.monitor.Close() // without mu, which its watches may wait for
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closed = true

@@ -109,6 +109,7 @@ func (l *Listeners) bind(b *brokerListener) {
 	}
 	log.Info("listening for a broker", zap.Int32("broker", node), zap.String("address", addr), zap.String("upstream", b.endpoint.Addr()))
 	b.listener = d.listener
+	l.refuse(d.listener, l.isDown(b.endpoint))
 	if before, ok := l.owners[b.port]; ok && before != node {
 		l.stale.add(b.port, l.cfg.Clock.Now())
 	}
@@ -129,10 +130,10 @@ func (l *Listeners) open(port int, e *endpoint.Endpoint, until time.Time) (*open
 	if err != nil {
 		return nil, err
 	}
-	d := &openPort{listener: listener, until: until}
+	d := &openPort{listener: l.mayRefuse(listener), until: until}
 	d.target.Store(e)
 	l.openPorts[port] = d
-	go l.accept(listener, d.target.Load)
+	go l.accept(d.listener, d.target.Load)
 	return d, nil
 }
 
@@ -169,6 +170,7 @@ func (l *Listeners) sweep(now time.Time) {
 		delete(l.byNode, b.endpoint.Node)
 		l.routes = nil
 	}
+	l.followBrokers()
 	again := len(gone) > 0
 	for port, d := range l.openPorts {
 		switch {
