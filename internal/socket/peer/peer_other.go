@@ -47,6 +47,9 @@ func TakeAll(net.Conn) {}
 // Refuses can't ask the kernel on this system: only the next write tells.
 func Refuses(net.Conn, time.Duration) bool { return false }
 
+// IsUnanswered can't ask the kernel on this system: a silent machine looks like a slow program.
+func IsUnanswered(net.Conn) bool { return false }
+
 // Neighbour can't ask the kernel on this system.
 func Neighbour(net.Conn) (End, bool) { return End{}, false }
 

@@ -78,3 +78,16 @@ func Refuses(conn net.Conn, patience time.Duration) (refused bool) {
 		}
 	}
 }
+
+// IsUnanswered reports whether the other machine has not answered the last retransmission or keep-alive. A machine whose
+// program is slow, or does not read, answers them.
+func IsUnanswered(conn net.Conn) (isUnanswered bool) {
+	_ = control(inner(conn), func(fd int) error {
+		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err == nil { // the times say how long ago
+			isUnanswered = info.Probes > 0 || info.Retransmits > 0 && info.Last_ack_recv > info.Last_data_sent
+		}
+		return err
+	})
+	return isUnanswered
+}

@@ -1,6 +1,7 @@
 package writer
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
-// This file gathers the facts on which core.Leaderless decides.
+// This file gathers the facts on which core.Leaderless and core.Unreachable decide.
 
 // leaders has the leaders that metadata names, by topic and partition. It may have core.NoLeader.
 type leaders map[string]map[int32]int32
@@ -51,7 +52,9 @@ func (s *Set) judgeLeaderless(asking []*Writer, all []*kmsg.MetadataResponse) {
 			continue
 		}
 		w.leaderless.Named(leader, now)
-		if w.leaderless.HasSign() {
+		last := cmp.Or(w.link, w.leftLink)
+		w.unreachable.Named(leader, last != nil && last.node == leader && last.isOutOfReach(), now)
+		if w.leaderless.HasSign() || w.unreachable.HasSign() {
 			lacking = append(lacking, w)
 		}
 	}
@@ -60,11 +63,17 @@ func (s *Set) judgeLeaderless(asking []*Writer, all []*kmsg.MetadataResponse) {
 	}
 	healthy := s.surveyHealthy(named, now)
 	for _, w := range lacking {
-		if w.acks0Parts > 0 && w.attempts > 1 { // its parts wait, and must leave room for those of other partitions
+		if w.acks0Parts > 0 && w.attempts > 1 && w.leaderless.HasSign() { // its parts wait, and must leave room for those of other partitions
 			s.readsAhead = true
 		}
 		parts := core.Waiting{Acks0: w.acks0Parts > 0, HaveKeys: w.hasRecordKeys}
-		if w.leaderless.MustFail(parts, s.othersOf(w, &healthy), s.isRedpanda(), now) {
+		others := s.othersOf(w, &healthy)
+		isCutOff := w.unreachable.MustFail(parts, others, now)
+		switch {
+		case isCutOff && w.link != nil && w.link.isOpen && !w.link.isOver:
+			w.link.cut()   // its batches are then no longer in flight, and fail after the next lookup
+			w.attempts = 1 // so that it does not go back there
+		case isCutOff || w.leaderless.MustFail(parts, others, s.isRedpanda(), now):
 			s.failUnlessInFlight(w, wire.NotLeaderOrFollower)
 		}
 	}

@@ -25,11 +25,12 @@ import (
 // link is a connection to a broker. It is the client's upstream connection, called home, or one of the set's own. Those
 // use the client's id, so quotas and throttle times stay the client's.
 type link struct {
-	set    *Set
-	node   int32 // −1 if the client is connected to a bootstrap address
-	isHome bool
-	isOpen bool
-	isOver bool // it takes no more requests
+	set          *Set
+	node         int32 // −1 if the client is connected to a bootstrap address
+	isHome       bool
+	isOpen       bool
+	isOver       bool // it takes no more requests
+	isUnanswered bool // see isOutOfReach
 
 	// flights has the requests without a response, oldest first. A broker answers in that order.
 	flights  []*flight
@@ -40,6 +41,7 @@ type link struct {
 
 	// The other fields are for a set's own connections.
 	addr     string
+	conn     net.Conn // nil until it is open
 	unsent   unsent
 	wake     chan struct{}
 	cancel   context.CancelFunc
@@ -144,11 +146,28 @@ func (l *link) answered(response []byte) error {
 	return nil
 }
 
+// isOutOfReach reports whether the link has not connected, or its broker's machine has stopped acknowledging data. For a link
+// that is over, that is the last result. The lock is held.
+func (l *link) isOutOfReach() bool {
+	switch {
+	case !l.isOpen:
+		return true
+	case l.isOver:
+	case l.isHome:
+		l.isUnanswered = peer.IsUnanswered(l.set.conn.Upstream())
+	default:
+		l.isUnanswered = peer.IsUnanswered(l.conn)
+	}
+	return l.isUnanswered
+}
+
 // cut closes the connection. end follows.
 func (l *link) cut() {
 	l.isOver = true
 	if l.isHome {
-		l.set.conn.CutUpstream()
+		if up := l.set.conn.Upstream(); up != nil {
+			peer.Cut(up)
+		}
 	} else {
 		l.cancel()
 	}
@@ -211,7 +230,7 @@ func (l *link) run(ctx context.Context) error {
 	}
 	peer.LimitUnsent(conn)
 	s.change(func() {
-		l.isOpen = true
+		l.isOpen, l.conn = true, conn
 		if !ends.IsZero() {
 			l.renewAt = ends.Add(-time.Until(ends) / renewShare)
 		}

@@ -1,6 +1,7 @@
 package writer
 
 import (
+	"cmp"
 	"net"
 	"slices"
 	"strconv"
@@ -24,8 +25,9 @@ import (
 
 // route is a writer's way to its leader.
 type route struct {
-	link   *link // where the next batch goes; nil if there is none
-	sentOn *link // where the last batch went
+	link     *link // where the next batch goes; nil if there is none
+	sentOn   *link // where the last batch went
+	leftLink *link // the one that it has left after its last error
 
 	leader      int32 // −1 if it is not known
 	leaderEpoch int32 // the highest that was seen, or −1
@@ -38,12 +40,13 @@ type route struct {
 	refusal      *wire.PartitionResponse
 	lackingSince int64 // when a backlog has first found too few replicas since the last progress, or 0
 	leaderless   core.Leaderless
+	unreachable  core.Unreachable
 }
 
 func (r *route) noteProgress() {
 	r.seeks, r.attempts, r.refusal = false, 0, nil
 	r.troubleSince, r.lackingSince = 0, 0
-	r.leaderless = core.Leaderless{}
+	r.leaderless, r.unreachable, r.leftLink = core.Leaderless{}, core.Unreachable{}, nil
 }
 
 // isConnecting reports whether a writer waits for a new link.
@@ -143,7 +146,7 @@ func (s *Set) seek(w *Writer, a wire.PartitionResponse, isLost bool, now int64) 
 		w.troubleSince = now
 	}
 	old := w.link
-	w.link = nil
+	w.link, w.leftLink = nil, cmp.Or(old, w.leftLink)
 	switch {
 	case s.giveUpIfLate(w, now):
 	case w.followHint(a.Details):
@@ -274,7 +277,7 @@ func (s *Set) question() (q question, attempts int) {
 		}
 		q.withIDs = q.withIDs || w.TopicID != [16]byte{}
 		q.wasDenied = q.wasDenied || w.refusal != nil
-		lacksLeader = lacksLeader || w.leaderless.HasSign() && w.attempts > 1
+		lacksLeader = lacksLeader || w.leaderless.HasSign() && w.attempts > 1 || w.unreachable.HasSign()
 	}
 	if lacksLeader {
 		q.names = s.withRecentTopics(q.names)

@@ -85,7 +85,7 @@ type noConn struct {
 func (c *noConn) GiveUp()                                    { c.giveUp() }
 func (*noConn) HasUpstream() bool                            { return false }
 func (*noConn) Post([]byte, *frame.Chunk, int32)             {}
-func (*noConn) CutUpstream()                                 {}
+func (*noConn) Upstream() net.Conn                           { return nil }
 func (*noConn) HasNoTimeFor(time.Duration) bool              { return false }
 func (*noConn) FlushSoon()                                   {}
 func (*noConn) FlushResponses()                              {}

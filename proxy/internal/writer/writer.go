@@ -32,6 +32,7 @@ package writer
 
 import (
 	"context"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -64,8 +65,8 @@ type Conn interface {
 	Post(request []byte, chunk *frame.Chunk, correlationID int32)
 	// HasUpstream reports whether Post may be called. The lock is held.
 	HasUpstream() bool
-	// CutUpstream closes the connection to the client's own broker. The lock is held.
-	CutUpstream()
+	// Upstream returns the connection to the client's own broker, or nil. The lock is held.
+	Upstream() net.Conn
 	// HasNoTimeFor reports whether a shutdown would come before a response that takes so long. The lock is held.
 	HasNoTimeFor(time.Duration) bool
 	// FlushSoon writes what was posted, and does not wait.

@@ -3,8 +3,10 @@ package proxytest
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -43,7 +45,12 @@ func (r *Rig) DialAs(t *testing.T, addr, name string) *Client {
 	if dial == nil {
 		dial = func(_ context.Context, addr string) (net.Conn, error) { return net.Dial("tcp", addr) }
 	}
-	conn, err := dial(t.Context(), addr)
+	var conn net.Conn
+	var err error
+	wait.For(wait.Limit, func() bool { // after an outage, the port opens a moment later than its broker's
+		conn, err = dial(t.Context(), addr)
+		return !errors.Is(err, syscall.ECONNREFUSED)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -165,8 +165,8 @@ func TestSomePortsNeverRefuse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newMortalRig(t, NewBroker(t), upstream.SASL{}, change)
-			r.brokers[0].Off()
 			c := r.DialAs(t, r.Bootstrap(), "unlucky")
+			r.brokers[0].Off()
 			c.Send(kmsg.NewPtrApiVersionsRequest())
 			c.MustBeClosed()
 			Expect(t, "the bootstrap port refuses", refuses(r.Bootstrap()), false)
@@ -179,8 +179,8 @@ func TestSomePortsNeverRefuse(t *testing.T) {
 func TestSparePortsNeverRefuse(t *testing.T) {
 	t.Parallel()
 	r := newMortalRig(t, Guarded(t, kfake.Superuser("PLAIN", "shop", "secret")), upstream.SASL{})
-	r.brokers[0].Off()
 	c := r.Dial(t)
+	r.brokers[0].Off()
 	c.Send(kmsg.NewPtrApiVersionsRequest())
 	c.MustBeClosed()
 	Expect(t, "the bootstrap port refuses", refuses(r.Bootstrap()), true)

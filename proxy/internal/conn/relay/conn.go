@@ -1,13 +1,13 @@
 package relay
 
 import (
+	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
-	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
@@ -54,11 +54,7 @@ func (c conn) Post(request []byte, chunk *frame.Chunk, correlationID int32) {
 	}
 }
 
-func (c conn) CutUpstream() {
-	if up := c.s.up.conn; up != nil {
-		peer.Cut(up)
-	}
-}
+func (c conn) Upstream() net.Conn { return c.s.up.conn }
 
 func (c conn) HasNoTimeFor(wait time.Duration) bool {
 	d := c.s.drain.Load()

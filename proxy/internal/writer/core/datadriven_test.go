@@ -18,12 +18,13 @@ func TestRules(t *testing.T) {
 }
 
 type dialogue struct {
-	w          Writer[string, struct{}]
-	now        int64
-	id         int64
-	epoch      int16
-	leaderless Leaderless
-	out        []string
+	w           Writer[string, struct{}]
+	now         int64
+	id          int64
+	epoch       int16
+	leaderless  Leaderless
+	unreachable Unreachable
+	out         []string
 }
 
 var (
@@ -96,11 +97,16 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	case "denied":
 		d.leaderless.Denied(int32(number("by", 0)), d.now)
 	case "metadata":
-		d.leaderless.Named(int32(number("leader", NoLeader)), d.now)
-		parts := Waiting{Acks0: number("acks", -1) == 0, HaveKeys: func() bool { return !td.HasArg("keyless") }}
-		others := Others{InTopic: td.HasArg("others-lead"), OnConnection: td.HasArg("others-wait"), AreHeldUp: td.HasArg("others-wait")}
-		if d.leaderless.MustFail(parts, others, td.HasArg("redpanda"), d.now) {
+		if d.failsAfterLookup(td, int32(number("leader", NoLeader)), number("acks", -1) == 0) {
 			return "the client gets an error"
+		}
+		return "the writer waits"
+	case "lookups":
+		for i := range number("n", 1) {
+			d.now += 1000 * millisecond
+			if d.failsAfterLookup(td, int32(number("leader", NoLeader)), number("acks", -1) == 0) {
+				return fmt.Sprintf("the client gets an error after %d s", i)
+			}
 		}
 		return "the writer waits"
 	case "fail":
@@ -116,6 +122,14 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	}
 	d.goOn()
 	return strings.Join(d.out, "\n")
+}
+
+func (d *dialogue) failsAfterLookup(td *datadriven.TestData, leader int32, isAcks0 bool) bool {
+	d.leaderless.Named(leader, d.now)
+	d.unreachable.Named(leader, td.HasArg("out-of-reach"), d.now)
+	parts := Waiting{Acks0: isAcks0, HaveKeys: func() bool { return !td.HasArg("keyless") }}
+	others := Others{InTopic: td.HasArg("others-lead"), OnConnection: td.HasArg("others-wait"), AreHeldUp: td.HasArg("others-wait")}
+	return d.leaderless.MustFail(parts, others, td.HasArg("redpanda"), d.now) || d.unreachable.MustFail(parts, others, d.now)
 }
 
 func (d *dialogue) goOn() {

@@ -13,8 +13,8 @@ const NoLeader = -1
 // Leaderless decides how long a writer waits for a partition that has no leader. The zero value has seen no sign of that.
 //
 // There are two signs: metadata names no leader, or the broker that it names denies that it leads. Redpanda gives only the
-// second. On Kafka, that one is a usual part of an election, and must last longer. A leader that does not answer is no sign,
-// since an election will replace it.
+// second. On Kafka, that one is a usual part of an election, and must last longer. A leader that does not answer is no sign.
+// An election replaces it if it is dead, and Unreachable decides if it is not.
 //
 // An error makes the client retry, and many clients then change their order. So the writer waits, unless somebody gains
 // by the error.
