@@ -52,7 +52,11 @@ func parseAddress(typed string) (a address, err error) {
 	if a.asksForHTTP {
 		options = append(options, name.Insecure)
 	}
-	a.host, err = name.NewRegistry(parts[0], options...)
+	host := parts[0]
+	if isHub(host) { // the library knows it by one name
+		host = name.DefaultRegistry
+	}
+	a.host, err = name.NewRegistry(host, options...)
 	// Kubernetes would look for any other name in a public registry.
 	isHost := parts[0] == "localhost" || strings.ContainsAny(parts[0], ".:")
 	if err != nil || !isHost || strings.HasPrefix(parts[0], ".") || strings.HasSuffix(parts[0], ":") {

@@ -97,7 +97,7 @@ func (r *release) write(repository, tag string, isThere bool, manifest remote.Ta
 	}
 	fmt.Printf("== pushing %s\n", name)
 	failed := func(err error) error {
-		return fmt.Errorf("can't push %s: %w\nThe same command goes on where this one has stopped", name, err)
+		return fmt.Errorf("can't push %s: %w\nThe same command goes on where this one has stopped.%s", name, err, r.registry.remedy(err))
 	}
 	to := r.registry.repository(repository)
 	for _, blob := range blobs {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -33,7 +32,7 @@ func connect(a address) (*registry, error) {
 	defer cancel()
 	answer, err := transport.Ping(ctx, a.host, r.transport)
 	if err != nil {
-		return nil, fmt.Errorf("no registry answers at %s: %.500s", a.host, err) // a web server sends a whole page
+		return nil, fmt.Errorf("no registry answers at %s: %.500s%s", a.host, err, r.remedy(err)) // a web server sends a whole page
 	}
 	r.plainHTTP = answer.Insecure
 	return r, nil
@@ -52,48 +51,36 @@ func (t onlyTLS) RoundTrip(request *http.Request) (*http.Response, error) {
 }
 
 func (r *registry) options() []remote.Option {
-	return []remote.Option{remote.WithAuthFromKeychain(authn.DefaultKeychain), remote.WithTransport(r.transport)}
+	return []remote.Option{remote.WithAuthFromKeychain(logins), remote.WithTransport(r.transport)}
 }
 
 // mayPush returns an error unless the registry lets us begin an upload to a repository.
 func (r *registry) mayPush(repository string) error {
 	to := r.repository(repository)
-	login, err := authn.DefaultKeychain.Resolve(to)
+	login, err := logins.Resolve(to)
 	if err != nil {
 		return fmt.Errorf("can't read Docker's credentials for %s: %w", r.host, err)
 	}
-	err = remote.CheckPushPermission(to.Tag("any"), authn.DefaultKeychain, r.transport)
+	err = remote.CheckPushPermission(to.Tag("any"), logins, r.transport)
 	if err == nil {
 		return nil
 	}
-	howToLogIn := r.howToLogIn()
-	switch code := status(err); {
-	case login == authn.Anonymous && (code == http.StatusUnauthorized || code == http.StatusForbidden):
-		return fmt.Errorf("%s wants a login, and Docker's credentials have none for it. %s", r.host, howToLogIn)
-	case code == http.StatusUnauthorized: // some registries say this for a missing right, too
-		return fmt.Errorf("%s refuses your login for %s: %w\nIt may be wrong or expired, or lack the right to push there. %s", r.host, r.name(repository), err, howToLogIn)
+	switch {
+	case login == authn.Anonymous && isRefusal(err):
+		return fmt.Errorf("%s wants a login, and Docker's credentials have none for it. %s", r.host, r.howToLogIn())
+	case status(err) == http.StatusUnauthorized:
+		return fmt.Errorf("%s refuses your login for %s: %w%s", r.host, r.name(repository), err, r.remedy(err))
 	default:
-		return fmt.Errorf("you can't push to %s: %w\nCheck the path, and your rights there. Some registries want the repositories %s and %s to be created first",
-			r.name(repository), err, chartRepository, imageRepository)
+		return fmt.Errorf("you can't push to %s: %w\nCheck the path, and your rights there. Some registries want the repositories %s and %s to be created first.%s",
+			r.name(repository), err, chartRepository, imageRepository, r.remedy(err))
 	}
-}
-
-func (r *registry) howToLogIn() string {
-	flags := "--registry-config ~/.docker/config.json"
-	if os.Getenv("DOCKER_CONFIG") != "" {
-		flags = `--registry-config "$DOCKER_CONFIG/config.json"`
-	}
-	if r.plainHTTP {
-		flags += " --plain-http"
-	}
-	return fmt.Sprintf("Log in with one of these commands:\n  docker login %[1]s\n  helm registry login %[1]s %s", r.host, flags)
 }
 
 // find returns what a tag names, or nil if there is no such tag.
 func (r *registry) find(repository, tag string) (*remote.Descriptor, error) {
 	found, err := r.getAsWriter(r.repository(repository).Tag(tag))
 	if err != nil && status(err) != http.StatusNotFound {
-		return nil, fmt.Errorf("can't see whether %s:%s exists: %w", r.name(repository), tag, err)
+		return nil, fmt.Errorf("can't see whether %s:%s exists: %w%s", r.name(repository), tag, err, r.remedy(err))
 	}
 	return found, nil
 }
@@ -101,7 +88,7 @@ func (r *registry) find(repository, tag string) (*remote.Descriptor, error) {
 // getAsWriter reads a manifest with a token for pushing. Some registries give a reader no rights in a
 // repository that does not exist yet, and then answer "denied" in place of "not found".
 func (r *registry) getAsWriter(tag name.Tag) (*remote.Descriptor, error) {
-	login, err := authn.DefaultKeychain.Resolve(tag.Repository)
+	login, err := logins.Resolve(tag.Repository)
 	if err != nil {
 		return nil, err
 	}
