@@ -53,7 +53,7 @@ packages: ## only the archives and Debian packages of a release, in dist/; PLATF
 release: ## builds a release in dist/: first archives and Debian packages, then the image and the chart; PLATFORMS=linux/amd64 limits it
 	packaging/release.sh
 
-publish: ## builds a release, and pushes its image and its chart to REGISTRY, such as registry.example.com/team
+publish: ## builds a release for Linux, and pushes its image and its chart to REGISTRY, such as registry.example.com/team
 	packaging/release.sh publish
 
 ## The three levels of tests; the third is release-check

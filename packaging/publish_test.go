@@ -27,6 +27,7 @@ func TestPublishFailsEarly(t *testing.T) {
 		{"make publish REGISTRY=" + p.host + "/team:1.2.3", "has a tag"},
 		{"make publish REGISTRY=" + nobody, "no registry answers at " + nobody},
 		{"SSL_CERT_DIR= " + publish, "certificate signed by unknown authority"},
+		{"SSL_CERT_DIR= " + publish, "set SSL_CERT_DIR"},
 		{"DOCKER_CONFIG=" + registry.Login(t, p.host, "") + " " + publish, "docker login " + p.host},
 		{"DOCKER_CONFIG=" + registry.Login(t, p.host, "wrong") + " " + publish, "refuses your login"},
 		{publish + " PLATFORMS=darwin/arm64", "the image is for Linux"},
@@ -51,12 +52,41 @@ func TestPublishFailsEarly(t *testing.T) {
 	}
 }
 
+// A script takes the place of the compiler, and names the platforms that it gets.
+func TestPublishBuildsOnlyForLinux(t *testing.T) {
+	t.Parallel()
+	p := newPublisher(t)
+	p.replaceCompiler(t, `echo "platforms: ${*:4}."`)
+	const all = "darwin/amd64 darwin/arm64 linux/amd64 linux/arm64"
+	for command, want := range map[string]string{
+		"make publish":                       "linux/amd64 linux/arm64",
+		"make publish PLATFORMS=linux/arm64": "linux/arm64",
+		"make release":                       all,
+		"make packages":                      all,
+		workflowStep(t, "Publish"):           all,
+	} {
+		p.expectFailure(t, "export REGISTRY="+p.host+"/team; "+command, "platforms: "+want+".")
+	}
+}
+
+// The compiler is silent until something else has been printed, but for at most a minute.
+func TestPublishShowsThatItLives(t *testing.T) {
+	t.Parallel()
+	p := newPublisher(t)
+	log := filepath.Join(t.TempDir(), "log")
+	p.replaceCompiler(t, `before=$(wc -l <"$LOG")
+		while [ $SECONDS -lt 60 ] && [ "$(wc -l <"$LOG")" = "$before" ]; do sleep 1; done
+		echo "the last line was: $(tail -n 1 "$LOG")"`)
+	// tee ends only if nothing goes on after the failure.
+	p.expectFailure(t, "set -o pipefail; LOG="+log+" make publish REGISTRY="+p.host+"/team | tee "+log, "the last line was:    still working")
+}
+
 // The steps of `make publish` after the compiler. A line of text takes the place of each binary.
 func TestPublishAndInstall(t *testing.T) {
 	t.Parallel()
 	p := newPublisher(t)
 	work := t.TempDir()
-	p.must(t, "go build -C packaging/tools -o "+work+"/ ./image ./publish")
+	p.must(t, "packaging/tools.sh "+work+" ./image ./publish")
 	push := func(address, version, binary string) string {
 		return fmt.Sprintf(`export VERSION=%s SOURCE_DATE_EPOCH=$(git log -1 --format=%%ct)
 			release="-version $VERSION -commit $(git rev-parse HEAD) -time $SOURCE_DATE_EPOCH"

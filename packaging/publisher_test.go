@@ -60,7 +60,7 @@ func newPublisher(t *testing.T) *publisher {
 	if err := os.WriteFile(filepath.Join(home, "ca.pem"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p.environ = append(os.Environ(), "MAKEFLAGS=", "REGISTRY=", "PLATFORMS=linux/amd64,linux/arm64",
+	p.environ = append(os.Environ(), "MAKEFLAGS=", "REGISTRY=", "PLATFORMS=",
 		"SSL_CERT_DIR="+home+":"+os.Getenv("SSL_CERT_DIR"), "DOCKER_CONFIG="+registry.Login(t, p.host, registry.Password),
 		"HELM_CONFIG_HOME="+home, "HELM_CACHE_HOME="+home, "HELM_REGISTRY_CONFIG="+filepath.Join(home, "logins.json"),
 		"GIT_AUTHOR_NAME=test", "GIT_AUTHOR_EMAIL=test@example.invalid", "GIT_COMMITTER_NAME=test", "GIT_COMMITTER_EMAIL=test@example.invalid")
@@ -85,6 +85,15 @@ func (p *publisher) must(t *testing.T, script string) string {
 		t.Fatalf("%s: %v\n%s", script, err, text)
 	}
 	return text
+}
+
+// replaceCompiler makes a release run this script in place of packages.sh, and fail after it.
+func (p *publisher) replaceCompiler(t *testing.T, script string) {
+	t.Helper()
+	if err := os.WriteFile(filepath.Join(p.clone, "packaging/packages.sh"), []byte("#!/usr/bin/env bash\n"+script+"\nexit 1\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	p.must(t, `git -c commit.gpgSign=false commit -qam "Compile nothing"`)
 }
 
 // expectFailure runs a script that must fail with this text.

@@ -3,10 +3,11 @@
 # nothing else. Then come the SBOMs, the image as an OCI archive, and the chart, which need
 # further tools. It needs neither root nor Docker.
 # With the argument "packages", it ends after the first part. With "publish", it also pushes the
-# image and the chart to REGISTRY, and first checks that it will be able to.
+# image and the chart to REGISTRY, and first checks that it will be able to. It then builds only for
+# Linux, since nothing is pushed for macOS.
 #
 # The version is the highest tag of the commit that is checked out. Without a tag, it is the chart's.
-# PLATFORMS limits the platforms, as in PLATFORMS=linux/amd64.
+# PLATFORMS chooses the platforms, as in PLATFORMS=linux/amd64.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,7 +16,9 @@ if [ "${BASH_VERSINFO[0]}" -lt 4 ] || [[ $(tar --version) != *GNU* ]] || ! { sed
   fail "a release needs bash 4 or newer, and GNU's tar, sed and coreutils. Build it on Linux, or put them first in your PATH"
 fi
 known="linux/amd64 linux/arm64 darwin/amd64 darwin/arm64"
-read -ra platforms <<<"$(tr ', ' '\n' <<<"${PLATFORMS:-$known}" | sort -u | xargs)"
+usual=$known
+[ "${1:-}" != publish ] || usual="linux/amd64 linux/arm64"
+read -ra platforms <<<"$(tr ', ' '\n' <<<"${PLATFORMS:-$usual}" | sort -u | xargs)"
 for platform in "${platforms[@]:-none}"; do
   [[ " $known " = *" $platform "* ]] || fail "PLATFORMS has $platform; known are $known"
 done
@@ -47,8 +50,11 @@ commit=$(git rev-parse HEAD)
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) # so that a second build gives the same files
 export VERSION SOURCE_DATE_EPOCH
 
+# The compiler is silent for minutes. This loop ends with a line on its input, or with the end of that
+# input if the script is killed.
+exec 8> >(until read -rt 30 || [ $? -le 128 ]; do printf '   still working, after %d:%02d\n' $((SECONDS / 60)) $((SECONDS % 60)); done)
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+trap 'rm -rf "$work"; echo >&8' EXIT
 # The build sees only the commit's files. Those that git ignores may have passwords. And in a clone,
 # Go would write a version into the binary that depends on the tags that happen to be there.
 dist=$PWD/dist
@@ -66,7 +72,7 @@ if [ "${1:-}" = publish ]; then
   [[ $VERSION =~ ^$number\.$number\.$number(-$part(\.$part)*)?(\+$build(\.$build)*)?$ ]] ||
     fail "the tag $tag is no version such as v1.2.3 or v1.2.3-rc.1; no number may have a leading 0. Remove it with: git tag -d $tag"
   echo "== checking the registry; the first time, its client is compiled"
-  go build -C packaging/tools -o "$work/tools/" ./publish
+  packaging/tools.sh "$work/tools" ./publish
   "${publish[@]}" -registry "$REGISTRY" check "${linux[@]}"
 fi
 
@@ -82,7 +88,7 @@ if [ "${1:-}" = packages ]; then
 fi
 
 echo "== compiling the tools for the SBOMs and the image"
-go build -C packaging/tools -o "$work/tools/" github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod ./image
+packaging/tools.sh "$work/tools" github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod ./image
 
 images=()
 for platform in "${platforms[@]}"; do

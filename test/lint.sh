@@ -29,6 +29,6 @@ fi
 
 "$tools/bin/ruff" check -q --no-cache test/bench test/clients test/recipes test/stores internal/ids/identity/testdata
 "$tools/bin/mypy" --strict --no-error-summary --cache-dir "$tools/mypy" test/bench/senders test/stores/payers
-"$tools/bin/shellcheck" packaging/{build,chart,deb,manual,packages,release,tar,toolchain}.sh internal/config/certs/testdata/make.sh test/{lint,snapshot}.sh test/pods/*.sh test/pods/node/*.sh test/recipes/*/install.sh
+"$tools/bin/shellcheck" packaging/{build,chart,deb,manual,packages,release,tar,toolchain,tools}.sh internal/config/certs/testdata/make.sh test/{lint,snapshot}.sh test/pods/*.sh test/pods/node/*.sh test/recipes/*/install.sh
 "$tools/bin/actionlint" -shellcheck "$tools/bin/shellcheck" .github/workflows/*.yaml
 javac -Xlint:all -Werror -proc:none -cp "$tools/jars/*" -d "$tools/classes" test/bench/senders/*.java test/clients/java/*.java test/stores/payers/*.java internal/{config/certs,ids/identity}/testdata/*.java

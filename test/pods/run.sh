@@ -47,7 +47,8 @@ build() (
   cd "$1"
   packaging/build.sh "$2/root/oncegate" "$version" "$3"
   CGO_ENABLED=0 packaging/licenses.sh "$2/root/licenses"
-  go run -C "$root/packaging/tools" ./image -version "$version" -commit "$3" -o "$2/image" "$(go env GOARCH)=$2/root"
+  "$root/packaging/tools.sh" "$work/tools" ./image
+  "$work/tools/image" -version "$version" -commit "$3" -o "$2/image" "$(go env GOARCH)=$2/root"
   name_image "$2"
   cp -r charts/oncegate "$2/charts/"
   rm -r "$2/root"
@@ -85,7 +86,7 @@ else
   if [ -z "${PODS_KUBECONFIG:-}" ]; then
     # The tests of the manual run `make publish` in the node's network, which has no way out.
     ../install.sh docker-registry=docker-registry
-    go build -C "$work/clone/packaging/tools" -o /dev/null ./publish
+    "$work/clone/packaging/tools.sh" "$work/tools" ./publish
     flags+=(-clone "$work/clone")
   fi
 fi
