@@ -31,7 +31,8 @@ state. Use it after an upgrade, and not for probes.
 
 With --live, it only asks whether Oncegate listens. With --startup, it is enough that
 Oncegate was ready at an earlier --startup check, even before a restart with the same
-STATE_DIR and POD_UID.
+STATE_DIR and POD_UID. Under an enforced rule, the first success also needs
+IDEMPOTENCY_STORE, unless IDEMPOTENCY_STORE_DOWN=forward.
 
 oncegate check kafka examines a Kafka cluster before you start Oncegate. It reads the same
 environment variables as Oncegate itself, and also tries its files, ports, STATE_DIR and

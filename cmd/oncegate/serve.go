@@ -120,8 +120,8 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 	health.FollowRules(cfg.IdempotencyKeys)
 	letters := watchDeadLetters(quit, deadletter.Kafka{Cluster: cluster}, cluster.Ready(), page, log)
 	handler := withProblems(health, p, &settings, cfg, letters, misspeltProtection(warnings))
-	handler = withStartup(handler, cfg.StateDir, log)
-	handler = machineOf(cfg).Announce(handler)
+	startupProbe := withStartup(handler, cfg, &settings.Keys, log)
+	handler = machineOf(cfg).Announce(startupProbe)
 	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, handler, log)
 	if err != nil {
 		p.Shutdown(ctx)
@@ -159,6 +159,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 	useRules := func(rules config.KeyRules) {
 		p.SetKeyRules(keyRules(rules))
 		health.FollowRules(rules)
+		startupProbe.follow(rules)
 		warnOfOwnIDs(cfg, rules, page, log)
 		letters.follow(rules)
 		conflicts.follow(quit, rules)

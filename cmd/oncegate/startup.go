@@ -9,37 +9,51 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
 // startedFile is a file in STATE_DIR that records that a startup probe has succeeded. It holds the
 // pod's UID, because a volume may outlive its pod.
 const startedFile = "started"
 
-// startup serves /readyz?startup, the startup probe of a sidecar. It responds like /readyz until
-// the first success. After that it always succeeds, also in later processes of this pod.
+// startup serves /readyz?startup, the startup probe of a sidecar or a gateway. Its first success needs
+// that of /readyz, and the shared store if writes would wait for it. A rollout then ends an old pod,
+// so a pod with a wrong address or password must never get that far.
 //
-// Kubernetes repeats the probe after each restart of the sidecar, and keeps the pod out of its
-// Service until it succeeds. But the application is running by then, and may have work that needs
-// no Kafka.
+// After that it always succeeds, also in later processes of this pod. Kubernetes repeats the probe
+// after each restart of the sidecar, and keeps the pod out of its Service until it succeeds. But the
+// application is running by then, and may have work that needs no Kafka.
 type startup struct {
 	admin   http.Handler
 	file    string // empty without STATE_DIR
 	pod     string // the UID
 	started atomic.Bool
 	log     *zap.Logger
+
+	store    *keystore.Store // nil if there is none, or if writes go on without it
+	enforces atomic.Bool     // one of the current rules
 }
 
 // withStartup adds the startup probe to the routes of admin.
-func withStartup(admin http.Handler, stateDir string, log *zap.Logger) http.Handler {
+func withStartup(admin http.Handler, cfg *config.Config, keys *keyed.Config, log *zap.Logger) *startup {
 	s := &startup{admin: admin, pod: os.Getenv("POD_UID"), log: log}
-	if stateDir != "" {
-		s.file = filepath.Join(stateDir, startedFile)
+	if !keys.Forward {
+		s.store = keys.Store
+	}
+	s.follow(cfg.IdempotencyKeys)
+	if cfg.StateDir != "" {
+		s.file = filepath.Join(cfg.StateDir, startedFile)
 		pod, err := os.ReadFile(s.file)
 		s.started.Store(err == nil && string(pod) == s.pod)
 	}
 	return s
 }
+
+// follow is called when the rules have changed.
+func (s *startup) follow(rules config.KeyRules) { s.enforces.Store(rules.Enforces()) }
 
 func (s *startup) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
@@ -48,12 +62,24 @@ func (s *startup) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case s.started.Load():
 		fmt.Fprintln(w, "started")
 	default:
-		// The response is small, so it is sent only when this handler returns.
-		resp := &statusWriter{w, http.StatusOK}
-		s.admin.ServeHTTP(resp, r)
-		if resp.status == http.StatusOK {
-			s.remember()
+		s.serveFirst(w, r)
+	}
+}
+
+// serveFirst answers until the first success. It does not wait for ids that are read from a topic, which can take long, or
+// for a dead-letter topic.
+func (s *startup) serveFirst(w http.ResponseWriter, r *http.Request) {
+	if s.store != nil && s.enforces.Load() {
+		if why := keystore.WhyUnusable(s.store); why != "" {
+			http.Error(w, "not ready: an enforced rule needs IDEMPOTENCY_STORE, but "+why, http.StatusServiceUnavailable)
+			return
 		}
+	}
+	// The response is small, so it is sent only when this handler returns.
+	resp := &statusWriter{w, http.StatusOK}
+	s.admin.ServeHTTP(resp, r)
+	if resp.status == http.StatusOK {
+		s.remember()
 	}
 }
 

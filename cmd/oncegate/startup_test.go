@@ -2,16 +2,32 @@ package main
 
 import (
 	"context"
+	"io"
+	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tap"
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
+
+// whileRunning calls look while an Oncegate with these settings runs.
+func whileRunning(t *testing.T, look func(), settings ...string) {
+	cfg := podSettings(t, settings...)
+	ctx, terminate := context.WithCancel(t.Context())
+	served := make(chan error, 1)
+	go func() { served <- serve(ctx, cfg, zap.NewNop()) }()
+	defer func() { terminate(); <-served }()
+	wait.Until(t, "it is alive", func() bool { return probe(t, "check", "--live") == 0 })
+	look()
+}
 
 // The startup probe waits for Kafka at a pod's first start, and not after a restart of its sidecar.
 func TestStartupWaitsForKafkaOnce(t *testing.T) {
@@ -21,13 +37,7 @@ func TestStartupWaitsForKafkaOnce(t *testing.T) {
 	}
 	defer broker.Close()
 	running := func(brokers, state string, look func()) {
-		cfg := podSettings(t, "UPSTREAM_BROKERS="+brokers, "STATE_DIR="+state)
-		ctx, terminate := context.WithCancel(t.Context())
-		served := make(chan error, 1)
-		go func() { served <- serve(ctx, cfg, zap.NewNop()) }()
-		defer func() { terminate(); <-served }()
-		wait.Until(t, "it is alive", func() bool { return probe(t, "check", "--live") == 0 })
-		look()
+		whileRunning(t, look, "UPSTREAM_BROKERS="+brokers, "STATE_DIR="+state)
 	}
 	withoutKafka := func(when, state string, want int) {
 		running("127.0.0.1:1", state, func() {
@@ -50,6 +60,89 @@ func TestStartupWaitsForKafkaOnce(t *testing.T) {
 	withoutKafka("in a new pod", t.TempDir(), 1)
 	t.Setenv("POD_UID", "second")
 	withoutKafka("in a new pod with the old volume", state, 1)
+}
+
+// awaitStartup waits until Kafka has answered, and the startup probe succeeds. With a cause, it must fail for that instead.
+func awaitStartup(t *testing.T, cause string) {
+	t.Helper()
+	wait.Until(t, "it is ready", func() bool { return probe(t, "check") == 0 })
+	wait.Until(t, "the startup probe says "+cause, func() bool {
+		var answer strings.Builder
+		code := run(t.Context(), []string{"check", "--startup"}, io.Discard, &answer)
+		if cause != "" && code == 0 || strings.Contains(answer.String(), "s3cret") {
+			t.Fatalf("the startup probe has the exit code %d: %s", code, &answer)
+		}
+		return code == 0 || cause != "" && strings.Contains(answer.String(), "IDEMPOTENCY_STORE") && strings.Contains(answer.String(), cause)
+	})
+}
+
+// A new pod that can't store a payment must not replace one that can.
+func TestStartupWaitsForTheStore(t *testing.T) {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close()
+	const nowhere = "127.0.0.1:1"
+	good := redis.Start(t).Addr
+	locked := redis.Start(t, "--requirepass", "right").Addr
+	withoutLogin := redis.Start(t, "--rename-command", "AUTH", "", "--rename-command", "HELLO", "").Addr
+	evicting := redis.Start(t, "--maxmemory-policy", "volatile-lru").Addr
+	silent := tap.Before(t, good, func(client, _ net.Conn) { io.Copy(io.Discard, client) })
+	for _, c := range []struct{ name, store, setting, cause string }{
+		{"no mistake", good, "", ""},
+		{"a wrong address", nowhere, "", "connection refused"},
+		{"a wrong password", locked, "IDEMPOTENCY_STORE_PASSWORD=s3cret", "WRONGPASS"},
+		{"a store that quotes the password", withoutLogin, "IDEMPOTENCY_STORE_PASSWORD=s3cret", "unknown command"},
+		{"a store that evicts", evicting, "", "set noeviction"},
+		{"a silent store", silent, "", "timeout"},
+		{"writes go on without it", nowhere, "IDEMPOTENCY_STORE_DOWN=forward", ""},
+		{"the rule only observes", nowhere, "IDEMPOTENCY_KEYS=orders json:id observe", ""},
+		{"no dead-letter topic", good, "IDEMPOTENCY_KEYS=orders json:id enforce dead-letter=missing", ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			settings := []string{"UPSTREAM_BROKERS=" + broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS=orders json:id enforce", "IDEMPOTENCY_STORE=redis://" + c.store}
+			if c.setting != "" {
+				settings = append(settings, c.setting)
+			}
+			whileRunning(t, func() { awaitStartup(t, c.cause) }, settings...)
+		})
+	}
+}
+
+// The startup probe follows the store and the rules until its first success, and no longer.
+func TestStartupWaitsForTheStoreOnce(t *testing.T) {
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close()
+	store := redis.Start(t)
+	rules := filepath.Join(t.TempDir(), "rules")
+	setRule := func(mode string) {
+		if err := os.WriteFile(rules, []byte("orders json:id "+mode+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setRule("enforce")
+	settings := []string{"UPSTREAM_BROKERS=" + broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS_FILE=" + rules, "IDEMPOTENCY_STORE=redis://" + store.Addr, "STATE_DIR=" + t.TempDir()}
+	t.Setenv("POD_UID", "first")
+	store.Terminate(wait.Limit)
+	whileRunning(t, func() {
+		awaitStartup(t, "connection refused")
+		store.Restart(t)
+		awaitStartup(t, "")
+	}, settings...)
+
+	store.Terminate(wait.Limit)
+	whileRunning(t, func() { awaitStartup(t, "") }, settings...)
+
+	t.Setenv("POD_UID", "second")
+	whileRunning(t, func() {
+		awaitStartup(t, "connection refused")
+		setRule("observe")
+		awaitStartup(t, "")
+	}, settings...)
 }
 
 // The init container of a Job waits for a file that another container writes, and for nothing else.

@@ -81,6 +81,7 @@ func TestSidecar(t *testing.T) {
 		{"job-restart", jobRestart, false},
 		{"quota", quota, true},
 		{"shared-store", sharedStore, false},
+		{"misspelt-store", misspeltStore, false},
 		{"redirect", redirect, false},
 		{"gateway", gateway, false},
 	} {

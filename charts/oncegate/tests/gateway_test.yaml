@@ -402,3 +402,39 @@ tests:
           value:
             - secret: {name: user}
             - secret: {name: cluster-ca}
+
+  - it: lets a new replica wait for the shared store
+    template: gateway/deployment.yaml
+    set:
+      gateway.idempotencyKeys: [orders key enforce]
+      gateway.settings.IDEMPOTENCY_STORE: redis://redis:6379
+    asserts:
+      - equal:
+          path: spec.template.spec.containers[0].startupProbe.exec.command
+          value: [/oncegate, check, --startup]
+      # A running replica stays in its Service while the store is down.
+      - equal:
+          path: spec.template.spec.containers[0].readinessProbe.httpGet.path
+          value: /readyz
+
+  - it: also lets it wait for a store that a Secret may name
+    template: gateway/deployment.yaml
+    set:
+      gateway.settingsFrom.secrets: [ids]
+    asserts:
+      - exists:
+          path: spec.template.spec.containers[0].startupProbe
+
+  - it: does not wait for the store if the old pod ends first
+    template: gateway/deployment.yaml
+    set:
+      gateway.replicas: 1
+      gateway.persistence.enabled: true
+      gateway.idempotencyKeys: [orders key enforce]
+      gateway.settings.IDEMPOTENCY_STORE: redis://redis:6379
+    asserts:
+      - equal:
+          path: spec.strategy.type
+          value: Recreate
+      - notExists:
+          path: spec.template.spec.containers[0].startupProbe

@@ -50,6 +50,7 @@ func (s *backend) noteDown(err error) error {
 func (s *backend) noteUp() (wasDown bool) {
 	s.outage.mu.Lock()
 	defer s.outage.mu.Unlock()
+	s.wasUp.Store(true)
 	if s.down.Load() == nil {
 		return false
 	}
@@ -57,6 +58,26 @@ func (s *backend) noteUp() (wasDown bool) {
 	s.outage.ended = time.Now()
 	s.down.Store(nil)
 	return true
+}
+
+// WhyUnusable returns why the store can't be used now, or "" if it can. The text may be shown to anybody.
+//
+//go:noinline
+func WhyUnusable(store *Store) string {
+	s := store.hidden.(*backend)
+	if down := s.down.Load(); down != nil {
+		return withoutArguments((*down).Error())
+	}
+	if !s.wasUp.Load() {
+		return "the shared store has not answered yet"
+	}
+	return ""
+}
+
+// withoutArguments cuts the arguments off a server's error. It quotes those of a command that it does not know, even of AUTH.
+func withoutArguments(text string) string {
+	text, _, _ = strings.Cut(text, ", with args beginning with")
+	return text
 }
 
 // OutageOf returns the store's last outage.

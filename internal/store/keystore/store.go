@@ -105,6 +105,7 @@ type backend struct {
 	adoptAfter time.Time             // for the goroutine that runs checkHealth
 
 	down          atomic.Pointer[error]
+	wasUp         atomic.Bool // a check of its health has succeeded
 	outage        outage
 	errors        atomic.Uint64
 	restored      atomic.Uint64 // ids that the store had lost

@@ -165,6 +165,17 @@ spec:
             - name: {{ $setting }}
               value: {{ $value | quote }}
             {{- end }}
+          {{- /* With Recreate, the old pod has gone, and waiting would only stop the topics without a rule, too. */}}
+          {{- if and (not $recreate) (or $unseen (include "oncegate.sharedStore" $settings)) }}
+          # A new replica takes an old one's place only once it can use the store. Kubernetes keeps a command's
+          # output in the pod's events. Restarts that are 15 minutes apart get no growing delay.
+          startupProbe:
+            exec:
+              command: [/oncegate, check, --startup]
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 450
+          {{- end }}
           # A replica gets no new connections if Kafka hasn't answered it for long.
           readinessProbe:
             httpGet:

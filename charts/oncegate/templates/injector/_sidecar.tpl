@@ -34,8 +34,8 @@ container:
       valueFrom:
         fieldRef:
           fieldPath: metadata.annotations['injector.oncegate.io/warnings']
-  # The application starts once this probe has succeeded. It waits for Kafka only at the pod's
-  # first start. The injector changes the probes for Jobs, and in a service mesh.
+  # The application starts once this probe has succeeded. It waits for Kafka and the store only at the
+  # pod's first start. The injector changes the probes for Jobs, for a store, and in a service mesh.
   startupProbe:
     httpGet:
       path: /readyz?startup

@@ -123,6 +123,9 @@ func (s *template) inject(p *pod, w *podOptions) (*decision, error) {
 	setResources(c, resources)
 	localWarnings := fitToLocalServers(p, w, settings, at)
 	commands, meshWarnings := probeCommands(p, w, at)
+	if commands == nil {
+		commands = storeCommands(p, w, settings)
+	}
 	for name, command := range commands {
 		if probe := s.probe(name, command); probe != nil {
 			c[name] = probe

@@ -115,17 +115,16 @@ const OwnIDs = "each pod has idempotency keys of its own"
 
 // idWarnings warns if the sidecar enforces rules, but the other pods don't know its ids.
 func idWarnings(w *podOptions, settings map[string]string) []string {
-	const store = "IDEMPOTENCY_STORE"
-	c := load(settings, "IDEMPOTENCY_KEYS", store)
+	c := load(settings, "IDEMPOTENCY_KEYS", storeVar)
 	enforces := c.IdempotencyKeys.Enforces()
 	if c.IdempotencyStore.Addresses != nil || !enforces && settings["IDEMPOTENCY_KEYS_FILE"] == "" {
 		return nil
 	}
-	text := OwnIDs + ", which end with it, so a message that comes again in another pod is stored twice: name a shared store in " + settingPrefix + store
+	text := OwnIDs + ", which end with it, so a message that comes again in another pod is stored twice: name a shared store in " + settingPrefix + storeVar
 	if !enforces {
 		text = "if IDEMPOTENCY_KEYS_FILE has a rule with enforce, " + text
 	}
-	if settings[store] == "" && w.hasSources() {
+	if settings[storeVar] == "" && w.hasSources() {
 		text += ", unless a ConfigMap or Secret of the sidecar does"
 	}
 	return []string{text}
