@@ -119,6 +119,19 @@ grep -qE '^Tests: +[1-9][0-9]* passed' "$out/unit" || fail "no unit test ran"
 echo "== alerts"
 "$tools/promtool" check rules "$chart/files/rules.yaml"
 "$tools/promtool" test rules rules_test.yaml pages_test.yaml
+rules() {
+  "$tools/helm" template release "$chart" --namespace there "${kube[@]}" -s templates/metrics/rules.yaml \
+    --set "upstream.brokers={kafka:9092},metrics.rules.enabled=true,metrics.rules.details=false,metrics.podMonitor.enabled=true,$1" | sed '1,/^spec:/d'
+}
+rules gateway.enabled=true >"$out/rendered.yaml"
+cp vanished_test.yaml "$out/"
+"$tools/promtool" test rules "$out/vanished_test.yaml"
+for off in gateway injector; do
+  grep -q "oncegate-$off" "$out/rendered.yaml" || fail "the rules don't name the $off"
+  rules "gateway.enabled=true,$off.enabled=false" >"$out/without.yaml"
+  "$tools/promtool" check rules "$out/without.yaml"
+  ! grep -q "oncegate-$off" "$out/without.yaml" || fail "a rule watches the $off, which is switched off"
+done
 sed -n 's/.*- alert: //p' "$chart/files/rules.yaml" | while read -r alert; do
   grep -q "alertname: $alert\$" rules_test.yaml pages_test.yaml || fail "no test for $alert"
 done

@@ -232,7 +232,7 @@ groups:
           ) or (
             count by (namespace, container) (max by (namespace, container, pod) (up{container="injector", job=~".*oncegate.*"}))
               and on (namespace) up{container="injector", job=~".*oncegate.*"} offset 2m
-              unless on (namespace) avg_over_time(up{container="injector", job=~".*oncegate.*"}[3m]) >= 0.3
+              and on (namespace) max by (namespace) (avg_over_time(up{container="injector", job=~".*oncegate.*"}[3m])) < 0.3
           )
         labels:
           severity: critical

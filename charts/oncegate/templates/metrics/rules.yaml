@@ -19,6 +19,14 @@ spec:
   {{- end }}
   {{- $_ := set $rules "groups" $pages }}
   {{- end }}
+  {{- /* Only the chart's own PodMonitors have jobs whose names are known. */}}
+  {{- if .Values.metrics.podMonitor.enabled }}
+  {{- range $rules.groups }}
+  {{- range .rules }}
+  {{- if eq .alert "OncegateDown" }}{{ include "oncegate.watchVanished" (dict "root" $ "rule" .) }}{{ end }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
   {{- with $page := .Values.metrics.rules.runbookUrl }}
   {{- range $rules.groups }}
   {{- range .rules }}
