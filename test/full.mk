@@ -54,7 +54,7 @@ stores: ## ids in each of STORES, whose masters die, hang or lose ids; installs 
 		$(LONG) -run 'TestKeys(OutliveKills|AtEachStep)/^(shared|emptied)' ./test/e2e || code=1; \
 	done; exit $$code
 
-alerts: ## the chart's alerts and dashboard in a real Prometheus, during incidents that run side by side; 6 minutes
+alerts: ## the chart's alerts and dashboard in a real Prometheus with Alertmanager, during incidents that run side by side; 6 minutes
 	$(LONG) ./test/alerts -full
 
 security: ## each way to log in, on either side, with right, wrong, expired and replaced secrets

@@ -40,6 +40,7 @@ type app struct {
 	store      *redis.Server
 
 	// An incident may change these before start.
+	job       string
 	upstream  []string
 	storeAddr string
 	mode      string
@@ -62,7 +63,7 @@ func newApp(t *testing.T, p *prometheus, cluster *kafka.Cluster, name string) *a
 	store := redis.Start(t, "--appendonly", "yes", "--maxmemory", "200mb")
 	cluster.CreateTopic(t, name, 3, nil)
 	cluster.CreateTopic(t, name+"-skipped", 1, map[string]string{"message.timestamp.type": "LogAppendTime", "max.message.bytes": "1050000"})
-	return &app{T: t, prometheus: p, name: name, cluster: cluster, store: store, upstream: cluster.Bootstrap(), storeAddr: store.Addr, mode: "enforce", letters: name + "-skipped", expected: pages{}}
+	return &app{T: t, prometheus: p, name: name, cluster: cluster, store: store, job: "oncegate", upstream: cluster.Bootstrap(), storeAddr: store.Addr, mode: "enforce", letters: name + "-skipped", expected: pages{}}
 }
 
 func (a *app) settings() []string {
@@ -87,10 +88,10 @@ func (a *app) newPod() *pod {
 	a.podsSoFar++
 	p := &pod{name: fmt.Sprint(a.name, "-", a.podsSoFar)}
 	p.Gate = gate.Start(a.T, binary, a.upstream, "127.0.0.1", append(a.settings(), "STATE_DIR="+a.TempDir())...)
-	a.prometheus.list(a.T, a.name, p.name, p.Admin)
+	a.prometheus.list(a.T, a.job, a.name, p.name, p.Admin)
 	p.client = a.newClient(p)
 	p.stop = a.keepPaying(p.client, 500*time.Millisecond)
-	a.Cleanup(func() { a.prometheus.list(a.T, a.name, p.name, "") })
+	a.Cleanup(func() { a.prometheus.list(a.T, a.job, a.name, p.name, "") })
 	return p
 }
 
@@ -100,7 +101,7 @@ func (a *app) remove(p *pod) {
 	p.client.Close()
 	p.Terminate(wait.Limit)
 	time.Sleep(45 * time.Second)
-	a.prometheus.list(a.T, a.name, p.name, "")
+	a.prometheus.list(a.T, a.job, a.name, p.name, "")
 	a.Cleanup(func() { p.Restart(a.T) }) // package gate expects that it runs at the end
 }
 
@@ -198,11 +199,14 @@ func (a *app) hasSeen(metric, matcher string) bool {
 	return len(a.prometheus.query(a.T, fmt.Sprintf(`max_over_time(%s{namespace=%q, %s}[1h]) > 0`, metric, a.name, matcher))) > 0
 }
 
-// judge checks that no other pages have fired than the expected ones, and each once.
+// judge checks that no other pages have fired than the expected ones, and each once. Only they may have reached the pager.
 func (a *app) judge() {
 	a.awaitPayments()
 	if got, want := a.prometheus.fired(a.T, a.name, `page="true"`), slices.Sorted(maps.Keys(a.expected)); !slices.Equal(got, want) {
 		a.Errorf("the pages were %v instead of %v", got, want)
+	}
+	if got, want := a.prometheus.manager.got("pager", a.name), slices.Sorted(maps.Keys(a.expected)); !slices.Equal(got, want) {
+		a.Errorf("the pager has got %v instead of %v", got, want)
 	}
 	if left := a.prometheus.pages(a.T, a.name); len(left) > 0 {
 		a.Errorf("%v still fire", left)

@@ -13,6 +13,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// gatewayJob is the job that the operator makes of the gateway's PodMonitor.
+const gatewayJob = "oncegate/oncegate-gateway"
+
 // chart is what Helm renders for Prometheus and Grafana.
 type chart struct {
 	groups   []any  // of rules
@@ -31,7 +34,8 @@ func render(t *testing.T) (c chart) {
 	must(t, err)
 	helm := filepath.Join(strings.TrimSpace(string(tools)), "helm")
 	text, err := exec.CommandContext(t.Context(), helm, "template", "oncegate", "../../charts/oncegate", "--kube-version", "1.37.2",
-		"--set", "image.repository=oncegate,metrics.rules.enabled=true,metrics.dashboard.enabled=true,metrics.podMonitor.enabled=true").Output()
+		"--set", "image.repository=oncegate,gateway.enabled=true,upstream.brokers={kafka:9092}",
+		"--namespace", "oncegate", "--set", "metrics.rules.enabled=true,metrics.dashboard.enabled=true,metrics.podMonitor.enabled=true").Output()
 	must(t, err)
 	for objects := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var o struct {

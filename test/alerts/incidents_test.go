@@ -2,6 +2,7 @@ package alerts
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +21,7 @@ import (
 var incidents = map[string]func(*app){
 	"quiet":       quiet,
 	"dead":        deadSidecar,
+	"vanished":    gatewayHasNoAddress,
 	"blip":        storeRestarts,
 	"store-down":  storeIsDown,
 	"kafka-down":  kafkaIsDown,
@@ -100,6 +102,20 @@ func deadSidecar(a *app) {
 	a.expectEnd()
 }
 
+// Prometheus has no target for a pod that waits for a node.
+func gatewayHasNoAddress(a *app) {
+	a.job = gatewayJob
+	a.start()
+	for _, p := range a.pods {
+		a.prometheus.list(a.T, a.job, a.name, p.name, "")
+	}
+	a.expect(pages{"OncegateDown": 0})
+	for _, p := range a.pods {
+		a.prometheus.list(a.T, a.job, a.name, p.name, p.Admin)
+	}
+	a.expectEnd()
+}
+
 func storeRestarts(a *app) {
 	a.start()
 	a.store.Terminate(wait.Limit)
@@ -118,6 +134,9 @@ func storeIsDown(a *app) {
 	a.expect(pages{"OncegateWritesFail": podCount})
 	a.expectPanel("Do writes succeed?", fmt.Sprint(podCount))
 	a.await("the detail fires, too", time.Minute, func() bool { return a.hasSeen("ALERTS", `alertname="OncegateKeyStoreFails", alertstate="firing"`) })
+	a.await("the detail takes another route", time.Minute, func() bool {
+		return slices.Contains(a.prometheus.manager.got("others", a.name), "OncegateKeyStoreFails")
+	})
 	a.store.Restart(a.T)
 	a.expectEnd()
 	for _, code := range []string{"REQUEST_TIMED_OUT", "LEADER_NOT_AVAILABLE"} { // as the runbook says

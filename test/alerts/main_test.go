@@ -1,6 +1,6 @@
-// Package alerts plays incidents before a real Prometheus, which has the rules that Helm renders from the chart. No time is
-// scaled, since Oncegate has delays of its own. Instead the incidents run side by side, each in its own namespace.
-// `make alerts` runs it.
+// Package alerts plays incidents before a real Prometheus, which has the rules that Helm renders from the chart, and an
+// Alertmanager with the manual's route. No time is scaled, since Oncegate has delays of its own. Instead the incidents
+// run side by side, each in its own namespace. `make alerts` runs it.
 package alerts
 
 import (

@@ -21,40 +21,46 @@ import (
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
+// object is a part of a configuration.
+type object = map[string]any
+
 // prometheus is a real server. Its targets have the labels that the operator gives them for a PodMonitor.
 type prometheus struct {
 	chart
 	addr, dir string
+	manager   *alertmanager
 
 	mu      sync.Mutex
 	targets map[string]any // by pod
 }
 
-// findPrometheus returns the program. It only unpacks Debian's package, since installing that would start a service.
-func findPrometheus() (string, error) {
-	if path, err := exec.LookPath("prometheus"); err == nil {
-		return path, nil
+// findProgram returns the program of a Debian package with the same name. It only unpacks the package, since installing
+// that would start a service.
+func findProgram(t *testing.T, name string) string {
+	if path, err := exec.LookPath(name); err == nil {
+		return path
 	}
-	dir, err := kafka.Cached("prometheus", func(dir string) error {
-		cmd := exec.Command("sh", "-c", "apt-get download prometheus && dpkg-deb -x prometheus_*.deb . && rm prometheus_*.deb")
+	dir, err := kafka.Cached(name, func(dir string) error {
+		cmd := exec.Command("sh", "-c", `apt-get download "$0" && dpkg-deb -x "$0"_*.deb . && rm "$0"_*.deb`, name)
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("prometheus is not installed, and Debian's package can't be fetched: %v: %s", err, out)
+			return fmt.Errorf("%s is not installed, and Debian's package can't be fetched: %v: %s", name, err, out)
 		}
 		return nil
 	})
-	return filepath.Join(dir, "usr/bin/prometheus"), err
+	kafka.RequireTools(t, err)
+	return filepath.Join(dir, "usr/bin", name)
 }
 
 func startPrometheus(t *testing.T) *prometheus {
-	program, err := findPrometheus()
-	kafka.RequireTools(t, err)
+	program := findProgram(t, "prometheus")
 	p := &prometheus{chart: render(t), addr: fmt.Sprint("127.0.0.1:", kafka.Ports(t, 1)), dir: t.TempDir(), targets: make(map[string]any)}
-	type object = map[string]any
+	p.manager = startAlertmanager(t)
 	p.write(t, "rules.yaml", object{"groups": p.groups})
 	p.write(t, "pods.yaml", []any{})
 	p.write(t, "prometheus.yaml", object{
 		"global":         object{"scrape_interval": p.interval, "evaluation_interval": "30s"}, // the operator's default
+		"alerting":       object{"alertmanagers": []object{{"static_configs": []object{{"targets": []string{p.manager.addr}}}}}},
 		"rule_files":     []string{"rules.yaml"},
 		"scrape_configs": []object{{"job_name": "oncegate", "file_sd_configs": []object{{"files": []string{"pods.yaml"}}}}},
 	})
@@ -77,10 +83,10 @@ func (p *prometheus) write(t *testing.T, name string, content any) {
 }
 
 // list adds a pod to the targets. Without an address, it removes the pod.
-func (p *prometheus) list(t *testing.T, namespace, pod, addr string) {
+func (p *prometheus) list(t *testing.T, job, namespace, pod, addr string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.targets[pod] = map[string]any{"targets": []string{addr}, "labels": map[string]string{"namespace": namespace, "pod": pod, "container": "oncegate"}}
+	p.targets[pod] = map[string]any{"targets": []string{addr}, "labels": map[string]string{"job": job, "namespace": namespace, "pod": pod, "container": "oncegate"}}
 	if addr == "" {
 		delete(p.targets, pod)
 	}
