@@ -71,6 +71,8 @@ spec:
       containers:
         - name: app
           image: edenhill/kcat:1.7.1
+          # Not Kafka's own address, to which a pod without a sidecar would write unprotected.
+          env: [{name: KAFKA_BOOTSTRAP_SERVERS, value: "127.0.0.1:9092"}]
           command:
             - sh
             - -c

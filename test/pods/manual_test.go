@@ -9,9 +9,11 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/oncegate/oncegate/test/kit/registry"
 )
 
-// TestManual follows "From nothing to a first pod" and "Run a command as a Job" in docs/kubernetes.md.
+// TestManual follows "From nothing to a first pod", "Upgrade and uninstall" and "Run a command as a Job" in docs/kubernetes.md.
 func TestManual(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in the short form")
@@ -39,9 +41,19 @@ func TestManual(t *testing.T) {
 	install.allowPulls(t, s.space)
 	shell(install.script)
 
-	var template struct{ Metadata struct{ Annotations object } }
+	// The pods below need the brokers and the pull Secret of the installation.
+	var chart struct{ Version string }
+	check(t, yaml.Unmarshal([]byte(shell("helm get metadata oncegate --namespace oncegate -o yaml")), &chart))
+	shell(install.helm(t, replace(t, upgradeCommand(t), "VERSION", chart.Version)) + " --set injector.timeoutSeconds=30")
+
+	var template struct {
+		Metadata struct{ Annotations object }
+		Spec     struct {
+			Containers [1]struct{ Env [1]struct{ Value string } }
+		}
+	}
 	check(t, yaml.Unmarshal([]byte(annotate), &template))
-	ours.annotations = template.Metadata.Annotations
+	ours.annotations, ours.bootstrap = template.Metadata.Annotations, template.Spec.Containers[0].Env[0].Value
 	deploy(t, 1, ours, control)
 	install.expectImage(t, r, ours)
 	for line := range strings.Lines(strings.TrimSpace(verify)) {
@@ -74,6 +86,33 @@ func TestManual(t *testing.T) {
 	}
 }
 
+// The README's reader has a private registry, and learns that only from the chart's notes.
+func TestNotesLeadToTheImage(t *testing.T) {
+	if testing.Short() || *clone == "" {
+		t.Skip("it needs the registry of the long form")
+	}
+	commands := blocks(readFile(t, "../../README.md"))[0]
+	_, second, _ := strings.Cut(commands, "\n")
+	install := publish(t, commands)
+	r := release{"oncegate"}
+	r.removeAfter(t)
+	r.uninstallAfter(t)
+	shell := func(script string) string { return must(t, command("bash", "-ec", script)) }
+	// Without Always, the node could still have the image from another test.
+	notes := shell(install.helm(t, second) + " --set image.pullPolicy=Always")
+	printed := func(prefix string) string { return regexp.MustCompile(prefix + ".*").FindString(notes) }
+	until(t, "the image can't be pulled", func() bool { return strings.Contains(shell(printed("kubectl get pods")), "ImagePull") })
+
+	shell(strings.NewReplacer("USER", registry.User, "TOKEN", registry.Password).Replace(printed("kubectl create secret")))
+	shell("DOCKER_CONFIG=" + install.login + " " + printed("helm upgrade") + " --plain-http")
+	awaitInjector(t, r.space) // it would refuse the pod if the brokers were gone
+}
+
+func upgradeCommand(t *testing.T) string {
+	t.Helper()
+	return blocks(section(t, "docs/kubernetes.md", "Upgrade and uninstall"))[0]
+}
+
 // toolsJob returns the manifest and the command of "Run a command as a Job".
 func toolsJob(t *testing.T) (manifest, command string) {
 	t.Helper()
@@ -95,6 +134,7 @@ func firstSteps(t *testing.T) []string {
 func TestPagesHaveTheirSteps(t *testing.T) {
 	t.Parallel()
 	firstSteps(t)
+	upgradeCommand(t)
 	toolsJob(t)
 	privateRegistry(t).quoted(t, "--set 'image.pullSecrets")
 	readExample(t)

@@ -16,6 +16,7 @@ const (
 
 // installation is the manual's two commands, made ready for this cluster.
 type installation struct {
+	chart  string // what takes the place of exampleChart, with its flags
 	script string // what is left to run: helm install
 	image  string // how the name of the image begins that the pods must get
 	login  string // Docker's credentials for the registry, if there is one
@@ -33,8 +34,9 @@ func publish(t *testing.T, commands string) installation {
 	if *clone == "" {
 		load(t)
 		const repository = "registry.example.com/oncegate"
-		chart := filepath.Join(*current, "charts/oncegate") + " --set image.repository=" + repository
-		return installation{script: replace(t, install, exampleChart, chart), image: repository + ":"}
+		i := installation{chart: filepath.Join(*current, "charts/oncegate") + " --set image.repository=" + repository, image: repository + ":"}
+		i.script = i.helm(t, install)
+		return i
 	}
 	loadImage(t, *app)
 	address := registry.Start(t)
@@ -44,8 +46,15 @@ func publish(t *testing.T, commands string) installation {
 	c.Dir = *clone
 	t.Log(must(t, c))
 
-	i.script = login + replace(t, install, exampleRegistry, address+"/team") + " --plain-http " + privateRegistry(t).quoted(t, "--set 'image.pullSecrets")
+	i.chart = "oci://" + address + "/team/oncegate --plain-http"
+	i.script = i.helm(t, install) + " " + privateRegistry(t).quoted(t, "--set 'image.pullSecrets")
 	return i
+}
+
+// helm returns a command of the manual with this installation's chart and login. Flags can be appended.
+func (i installation) helm(t *testing.T, command string) string {
+	t.Helper()
+	return "DOCKER_CONFIG=" + i.login + " " + replace(t, strings.TrimSpace(command), exampleChart, i.chart)
 }
 
 func privateRegistry(t *testing.T) step {

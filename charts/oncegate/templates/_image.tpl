@@ -9,7 +9,7 @@ The chart in the source has no default. Earlier charts had one, which --reuse-va
 Anyone could register that name, so it is never pulled by a tag.
 */ -}}
 {{- define "oncegate.image" -}}
-{{- $published := get ($.Chart.Annotations | toJson | fromJson | default dict) "oncegate.io/image" }}
+{{- $published := include "oncegate.published" . }}
 {{- $publishedRepository := splitList "@" $published | first }}
 {{- with .Values.image -}}
 {{- if kindIs "float64" .tag }}
@@ -42,4 +42,14 @@ Then install oci://registry.example.com/oncegate, without image.repository. Or s
 {{- else }}{{ $published }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- /* The image that `make publish` has pushed with this chart, or nothing. */ -}}
+{{- define "oncegate.published" -}}
+{{- get (.Chart.Annotations | toJson | fromJson | default dict) "oncegate.io/image" }}
+{{- end }}
+
+{{- /* The host from which the image is pulled. A name without one is at Docker Hub. */ -}}
+{{- define "oncegate.registry" -}}
+{{- regexFind `^([^/]*[.:][^/]*|localhost)/` (include "oncegate.image" .) | trimSuffix "/" | default "docker.io" }}
 {{- end }}

@@ -95,3 +95,11 @@ tests:
     asserts:
       - notMatchRegexRaw:
           pattern: Warning
+  - it: says what to do if the image can't be pulled
+    asserts:
+      - matchRegexRaw:
+          pattern: Pods that ask for a sidecar are then refused
+      - matchRegexRaw:
+          pattern: "regcred --namespace there --docker-server=registry.example.com "
+      - matchRegexRaw:
+          pattern: helm upgrade release charts/oncegate --namespace there --version \S+ --reset-then-reuse-values
