@@ -81,7 +81,7 @@ type Config struct {
 	RaiseAcks       Raising       `env:"RAISE_ACKS" envDefault:"on" doc:"sends batches with acks=1 as acks=all, so that an acknowledged record survives the loss of a broker; such batches fail while fewer than min.insync.replicas replicas are in sync; never off for topics with an enforced rule; with always, batches with acks=0 are protected like those with acks=all, but their client still gets no response"`
 
 	Stamp       Switch        `env:"STAMP" envDefault:"on" doc:"adds a producer id to batches that have none, so that they can be sent again without being stored twice"`
-	StampExcept Topics        `env:"STAMP_EXCEPT" unset:"none" doc:"topics whose batches get no producer id from Oncegate, for [consumers that fail on compacted topics](../compacted.md#consumers-that-stop); there, retries without idempotence are not protected, and acks are not raised; an enforced rule still adds producer ids"`
+	StampExcept Topics        `env:"STAMP_EXCEPT" unset:"none" doc:"topics whose batches get no producer id from Oncegate, for [consumers that fail on compacted topics](../compacted.md#consumers-that-stop); there, retries without idempotence are not protected, and acks are not raised; write them with a producer of their own, or its other topics can get duplicates; an enforced rule still adds producer ids"`
 	InDoubtTTL  time.Duration `env:"IN_DOUBT_TTL" envDefault:"10m" doc:"how long Oncegate recognises the retry of a producer with idempotence off"`
 
 	IdempotencyKeys     KeyRules      `env:"IDEMPOTENCY_KEYS" unset:"none" doc:"rules that say where messages have their [id](rules.md); each id is stored once, whoever sends it"`
