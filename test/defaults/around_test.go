@@ -27,6 +27,7 @@ func TestAroundProducers(t *testing.T) {
 		},
 	})
 	t.Run("admin clients", func(t *testing.T) { startAdmins(t, cluster, libraries) })
+	t.Run("Kafka Streams", func(t *testing.T) { purgeWithStreams(t, cluster) })
 	t.Run("consumers", func(t *testing.T) { readCleanedTopics(t, cluster, libraries) })
 }
 
