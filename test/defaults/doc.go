@@ -6,9 +6,10 @@
 // they have suffered. If only brokers fail, the producer behind Oncegate must suffer nothing. Only
 // -full compares order, last values and waits, and has a distant Kafka.
 //
-// around_test.go has what stands around producers: consumers and admin clients.
+// around_test.go has what stands around producers: consumers, admin clients and Kafka Streams.
+// down_test.go has programs that must connect while brokers are down. It needs root.
 //
-//	go test ./test/defaults                        # four libraries, each situation once
+//	go test ./test/defaults                        # some libraries, each situation once
 //	go test ./test/defaults -full                  # all libraries and situations, each more often
 //	go test ./test/defaults -only sarama,kafkajs   # these libraries
 //	go test ./test/defaults -binary PATH           # another build of Oncegate

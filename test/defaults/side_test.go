@@ -267,6 +267,18 @@ func (s *side) count(first, last int) (h harm, sent int) {
 	return h, sent
 }
 
+// storedOf returns how many messages of a phase are stored.
+func (s *side) storedOf(phase int) (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.byName {
+		if m.phase == phase {
+			n += min(m.copies, m.sent)
+		}
+	}
+	return n
+}
+
 // waited returns how long the messages of the phases from first to last have waited for their answers.
 func (s *side) waited(first, last int) waits {
 	s.mu.Lock()

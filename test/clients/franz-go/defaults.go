@@ -10,7 +10,11 @@ import (
 )
 
 func defaults(j lines.Job) (lines.Send, error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(j.Bootstrap, ",")...))
+	options := []kgo.Opt{kgo.SeedBrokers(strings.Split(j.Bootstrap, ",")...)}
+	if idle := lines.IdleTime(); idle > 0 {
+		options = append(options, kgo.ConnIdleTimeout(idle))
+	}
+	client, err := kgo.NewClient(options...)
 	return func(key, value string, done func(error)) {
 		record := &kgo.Record{Topic: j.Topic, Key: []byte(key), Value: []byte(value)}
 		client.Produce(context.Background(), record, func(_ *kgo.Record, err error) { done(err) })

@@ -84,7 +84,11 @@ public final class Client {
     }
 
     private static void defaults(String bootstrap, String topic) throws Exception {
-        try (KafkaProducer<String, String> producer = new KafkaProducer<>(connection(bootstrap), new StringSerializer(), new StringSerializer())) {
+        Properties p = connection(bootstrap);
+        if (System.getenv("IDLE_MS") != null) {
+            p.put("connections.max.idle.ms", System.getenv("IDLE_MS"));
+        }
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(p, new StringSerializer(), new StringSerializer())) {
             BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
             for (String line; (line = in.readLine()) != null; ) {
                 String[] record = line.split(" ");

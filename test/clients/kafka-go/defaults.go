@@ -12,6 +12,9 @@ import (
 // defaults sets only how the results come back. Calls of WriteMessages that wait side by side would have no order.
 func defaults(j lines.Job) (lines.Send, error) {
 	writer := &kafka.Writer{Addr: kafka.TCP(strings.Split(j.Bootstrap, ",")...), Topic: j.Topic, Async: true}
+	if idle := lines.IdleTime(); idle > 0 {
+		kafka.DefaultTransport.(*kafka.Transport).IdleTimeout = idle
+	}
 	writer.Completion = func(messages []kafka.Message, err error) {
 		for _, m := range messages {
 			m.WriterData.(func(error))(err)

@@ -77,7 +77,12 @@ async function produce(bootstrap, topic, client, idempotent, codec) {
  */
 async function defaults(bootstrap, topic) {
   const producer = new Kafka({ brokers: bootstrap.split(',') }).producer()
-  await producer.connect()
+  for (let connected = false; !connected;) {
+    connected = await producer.connect().then(() => true, e => {
+      if (e.name !== 'KafkaJSNumberOfRetriesExceeded') throw e
+      return false
+    })
+  }
   // kafkajs has no queue: each send is a request, and its 30 s run at once. With thousands at a
   // time, they time out and are sent again faster than a broker takes them.
   const workers = 32

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
+	"time"
 )
 
 // Send sends one record, and calls done with the library's answer. It doesn't wait for that.
@@ -32,6 +34,12 @@ func Defaults(open func(Job) (Send, error), group func(Job) error) bool {
 		return false
 	}
 	return true
+}
+
+// IdleTime returns the time in IDLE_MS, or 0 if that is not set.
+func IdleTime() time.Duration {
+	ms, _ := strconv.Atoi(os.Getenv("IDLE_MS"))
+	return time.Duration(ms) * time.Millisecond
 }
 
 func sendEach(send Send) error {

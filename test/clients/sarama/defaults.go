@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -15,6 +16,10 @@ func defaults(j lines.Job) (lines.Send, error) {
 	cfg := sarama.NewConfig()
 	cfg.Producer.Return.Successes = true
 	producer, err := sarama.NewAsyncProducer(strings.Split(j.Bootstrap, ","), cfg)
+	for errors.Is(err, sarama.ErrOutOfBrokers) {
+		time.Sleep(time.Second)
+		producer, err = sarama.NewAsyncProducer(strings.Split(j.Bootstrap, ","), cfg)
+	}
 	if err != nil {
 		return nil, err
 	}
