@@ -92,13 +92,13 @@ func TestAnotherClusterGetsNewTopics(t *testing.T) {
 func TestUnreachableCountsFromTheFirstFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, last := newKafka(), errors.New("refused")
-		k.noteDial(errors.New("timed out"))
+		k.NoteDial(errors.New("timed out"))
 		time.Sleep(time.Minute)
-		k.noteDial(last)
+		k.NoteDial(last)
 		if d, err := k.Unreachable(); d != time.Minute || err != last {
 			t.Errorf("after two failures: %v, %v", d, err)
 		}
-		k.noteDial(nil)
+		k.NoteDial(nil)
 		if d, err := k.Unreachable(); d != 0 || err != nil {
 			t.Errorf("after a success: %v, %v", d, err)
 		}
