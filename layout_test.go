@@ -7,6 +7,8 @@ import (
 	"go/token"
 	"go/types"
 	"io/fs"
+	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,290 +19,219 @@ import (
 
 const module = "github.com/oncegate/oncegate/"
 
-// allowed lists every package of the product, and which of our packages it may import, by their names.
-// Besides, all may import those in everywhere.
-var allowed = map[string]string{
-	"cmd/oncegate":                        "auditing certs check command config counts credentials deadletter demo filling identity inbox inject journal kafkalog keyed keystore match peer proxy records redirect setup telemetry upstream",
-	"cmd/oncegate/internal/auditing":      "audit command config deadletter export fields find identity idtext match records restore scan setup suggest upstream",
-	"cmd/oncegate/internal/setup":         "certs config identity oauth upstream",
-	"cmd/oncegate/internal/check":         "audit command config deadletter fields identity inbox journal kafkalog match ports records restore setup sizing upstream",
-	"cmd/oncegate/internal/command":       "config match",
-	"cmd/oncegate/internal/demo":          "audit faults journal keyed proxy records referee telemetry upstream",
-	"cmd/oncegate/internal/inject":        "certs config limit origin",
-	"cmd/oncegate/internal/limit":         "",
-	"cmd/oncegate/internal/redirect":      "",
-	"cmd/oncegate/internal/telemetry":     "cold command config conflicts counts dedup identity inbox keyed ledger limit match proxy records sizing stats upstream",
-	"cmd/oncegate/internal/ui":            "",
-	"dedup":                               "",
-	"dedup/cold":                          "dedup",
-	"dedup/emulate":                       "",
-	"dedup/keys":                          "compared",
-	"dedup/stamp":                         "",
-	"internal/audit":                      "identity kafkalog leaders",
-	"internal/audit/export":               "audit identity idtext scan",
-	"internal/audit/idtext":               "fields identity",
-	"internal/audit/referee":              "audit",
-	"internal/audit/scan":                 "audit fields identity match records",
-	"internal/audit/suggest":              "audit fields identity match",
-	"internal/backoff":                    "",
-	"internal/config":                     "certs identity match properties secrets",
-	"internal/config/certs":               "properties secrets",
-	"internal/config/credentials":         "certs",
-	"internal/config/input":               "",
-	"internal/config/oauth":               "certs secrets origin",
-	"internal/config/origin":              "",
-	"internal/config/properties":          "",
-	"internal/config/secrets":             "",
-	"internal/ids/compared":               "",
-	"internal/ids/fields":                 "identity match",
-	"internal/ids/filling":                "identity kafkalog pace records refill leaders progress",
-	"internal/ids/filling/pace":           "",
-	"internal/ids/filling/refill":         "keys replay",
-	"internal/ids/hold":                   "",
-	"internal/ids/identity":               "origin progress",
-	"internal/ids/match":                  "",
-	"internal/ids/originals":              "kafkalog keys leaders plan records",
-	"internal/ids/originals/plan":         "",
-	"internal/ids/replay":                 "",
-	"internal/ids/turn":                   "",
-	"internal/ids/sizing":                 "keys",
-	"internal/kafka/frame":                "",
-	"internal/kafka/kafkaerr":             "",
-	"internal/kafka/kafkalog":             "emulate pool resolver leaders",
-	"internal/kafka/kafkalog/lockstep":    "",
-	"internal/kafka/leaders":              "",
-	"internal/kafka/produceerr":           "",
-	"internal/kafka/records":              "compared identity keys match replay stamp",
-	"internal/kafka/resolver":             "",
-	"internal/kafka/sequence":             "",
-	"internal/kafka/versions":             "",
-	"internal/kafka/wire":                 "",
-	"internal/printable":                  "",
-	"internal/progress":                   "",
-	"internal/recent":                     "",
-	"internal/sorting":                    "",
-	"internal/report/counts":              "",
-	"internal/report/notice":              "",
-	"internal/report/retries":             "counts stamp",
-	"internal/skipped/conflicts":          "counts fields identity kafkalog records originals plan",
-	"internal/skipped/deadletter":         "counts identity kafkalog backoff leaders outbox progress records",
-	"internal/skipped/deadletter/outbox":  "",
-	"internal/skipped/find":               "audit fields identity idtext ledger restore",
-	"internal/skipped/inbox":              "audit config deadletter identity kafkalog keys leaders lease ledger records",
-	"internal/skipped/inbox/lease":        "",
-	"internal/skipped/inbox/ledger":       "",
-	"internal/skipped/restore":            "audit config deadletter fields identity idtext inbox keys ledger records",
-	"internal/socket/faults":              "peer",
-	"internal/socket/names":               "",
-	"internal/socket/peer":                "",
-	"internal/socket/pool":                "",
-	"internal/socket/refusing":            "",
-	"internal/socket/ports":               "",
-	"internal/store/journal":              "frame keys stamp",
-	"internal/store/keystore":             "certs filling flow hold keys names refill replay sizing",
-	"internal/store/keystore/flow":        "",
-	"proxy":                               "budget clock cold counts credentials deadletter dedup endpoint journal kafkalog keyed listen login match notices receipts peer produce relay retries roster sizing stats step upstream windows writers",
-	"proxy/budget":                        "budget",
-	"proxy/frame":                         "frame",
-	"proxy/internal/conn/budget":          "",
-	"proxy/internal/conn/endpoint":        "frame topics upstream",
-	"proxy/internal/conn/intake":          "budget clock frame peer",
-	"proxy/internal/conn/listen":          "clock dedup endpoint liveness peer ports refusing topics upstream",
-	"proxy/internal/conn/liveness":        "reach",
-	"proxy/internal/conn/liveness/reach":  "",
-	"proxy/internal/conn/login":           "credentials frame notices upstream",
-	"proxy/internal/conn/relay":           "budget dedup endpoint frame intake listen login pacing peer produce step stopwatch backoff upstream topics",
-	"proxy/internal/conn/relay/pacing":    "",
-	"proxy/internal/ids/keyed":            "filling firstwrite hold pace kafkalog refill identity journal keys keystore match receipts records replay stats topics upstream originals",
-	"proxy/internal/ids/keyed/firstwrite": "keys",
-	"proxy/internal/ids/keying":           "ask backoff compared counts deadletter dedup fields frame hold identity keyed keys kafkalog lockstep notices receipts passthrough records refill replay resolve resolver roster stamp stats step topics turn upstream windows writer core originals",
-	"proxy/internal/ids/passthrough":      "ask backoff keyed keys kafkalog notices records resolver step upstream",
-	"proxy/internal/produce":              "ask counts dedup frame journal keyed keying match notices receipts peer retries roster stamping stats step topics tracking upstream windows writers core writer kafkalog",
-	"proxy/internal/produce/ask":          "backoff endpoint kafkalog lockstep notices step topics upstream writer",
-	"proxy/internal/produce/clock":        "",
-	"proxy/internal/produce/step":         "clock counts deadletter dedup endpoint frame keyed kafkalog notices receipts roster stamp stats topics upstream windows originals",
-	"proxy/internal/produce/topics":       "receipts",
-	"proxy/internal/report/notices":       "counts",
-	"proxy/internal/report/roster":        "dedup",
-	"proxy/internal/report/stopwatch":     "clock stats step",
-	"proxy/internal/retries/receipts":     "frame journal kafkalog records resolve resolver retries stamp upstream",
-	"proxy/internal/retries/stamping":     "dedup ask counts frame journal kafkalog match notices receipts peer records resolver retries stamp stats step topics upstream writers backoff core endpoint writer",
-	"proxy/internal/retries/writers":      "dedup topics",
-	"proxy/internal/track/tracking":       "ask dedup kafkalog notices records step topics upstream windows",
-	"proxy/internal/track/windows":        "dedup",
-	"proxy/internal/writer":               "backoff core counts dedup endpoint frame kafkalog notices peer records resolver roster step topics upstream",
-	"proxy/internal/writer/core":          "",
-	"proxy/internal/writer/resolve":       "backoff kafkalog resolver",
-	"proxy/keyed":                         "keyed keys records topics upstream",
-	"proxy/lanes":                         "dedup pidpool stamp topics",
-	"proxy/lanes/internal/pidpool":        "dedup sequencer stamp topics",
-	"proxy/lanes/internal/sequencer":      "",
-	"proxy/outcome":                       "frame receipts stamp upstream journal kafkalog resolve resolver",
-	"proxy/stats":                         "counts",
-	"proxy/topics":                        "topics",
-	"proxy/windows":                       "dedup windows",
-	"proxy/writers":                       "writers",
-	"upstream":                            "backoff certs dial kafkalog pool resolver sasl emulator leaders",
-	"upstream/internal/dial":              "certs names sasl",
-	"upstream/internal/emulator":          "emulate kafkalog records",
-	"upstream/internal/sasl":              "oauth secrets",
+// layers has the product's top folders. A package imports only from its own layer, and from those below.
+var layers = map[string]int{"cmd": 4, "proxy": 3, "upstream": 2, "internal": 1, "dedup": 1}
+
+// forTests has the folders that only tests use.
+var forTests = []string{"test", "proxy/test"}
+
+// The parts of the proxy. A core decides. A table locks. A step waits and asks. The relay carries.
+var (
+	relay   = []string{"proxy/internal/conn/relay"}
+	clients = []string{"proxy/internal/conn/relay", "proxy/internal/conn/listen", "proxy/internal/conn/login"}
+	produce = []string{"proxy/internal/produce"}
+	asking  = []string{"proxy/internal/produce/ask"}
+	stepAPI = []string{"proxy/internal/produce/step"}
+	steps   = []string{"proxy/internal/track/tracking", "proxy/internal/retries/stamping", "proxy/internal/ids/keying"}
+	tables  = []string{
+		"proxy/internal/track/windows",
+		"proxy/internal/retries/receipts",
+		"proxy/internal/retries/writers",
+		"proxy/internal/ids/keyed",
+	}
+	cores = []string{
+		"dedup",
+		"dedup/emulate",
+		"dedup/keys",
+		"dedup/stamp",
+		"internal/ids/compared",
+		"internal/ids/filling/pace",
+		"internal/ids/filling/refill",
+		"internal/ids/hold",
+		"internal/ids/originals/plan",
+		"internal/ids/replay",
+		"internal/ids/turn",
+		"internal/kafka/leaders",
+		"internal/kafka/produceerr",
+		"internal/kafka/resolver",
+		"internal/kafka/sequence",
+		"internal/recent",
+		"internal/skipped/deadletter/outbox",
+		"internal/skipped/inbox/lease",
+		"internal/skipped/inbox/ledger",
+		"internal/store/keystore/flow",
+		"proxy/internal/conn/liveness/reach",
+		"proxy/internal/conn/relay/pacing",
+		"proxy/internal/ids/keyed/firstwrite",
+		"proxy/internal/writer/core",
+	}
+)
+
+// borders says which parts of the proxy must not import which others.
+var borders = []struct {
+	from, to []string
+	rule     string
+}{
+	{steps, steps, "steps don't know each other"},
+	{steps, slices.Concat(produce, clients), "a step does not know who calls it"},
+	{produce, clients, "a Produce request does not know its connection"},
+	{relay, slices.Concat(steps, tables, asking), "the relay only carries"},
+	{tables, slices.Concat(steps, stepAPI), "a table knows no step"},
 }
 
-// forTests lists the folders in the product's tree that only tests use. No package in allowed may import
-// them, or anything in test/, or package testing.
-var forTests = []string{"proxy/test"}
+// source is a Go file of the product.
+type source struct {
+	*ast.File
+	folder string
+	isTest bool
+}
 
-const everywhere = "input kafkaerr notice printable produceerr recent sequence sorting versions wire"
-
-var cores = []string{"internal/skipped/inbox/lease", "internal/skipped/inbox/ledger", "dedup", "dedup/stamp", "dedup/keys", "dedup/emulate", "internal/kafka/leaders", "internal/skipped/deadletter/outbox", "internal/kafka/sequence", "internal/kafka/produceerr", "internal/recent", "internal/ids/compared", "internal/ids/hold", "internal/ids/replay", "internal/ids/turn", "internal/ids/originals/plan", "internal/ids/filling/pace", "internal/ids/filling/refill", "internal/kafka/resolver", "internal/store/keystore/flow", "proxy/internal/writer/core", "proxy/internal/conn/liveness/reach"}
-
-// files returns the parsed Go files of a folder that are not tests.
-func files(t *testing.T, folder string) map[string]*ast.File {
+// parse reads a file, unless its text is given.
+func parse(t *testing.T, name string, text any) source {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(folder, "*.go"))
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("no Go files in %s (%v)", folder, err)
-	}
-	parsed := make(map[string]*ast.File)
-	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") {
-			continue
-		}
-		f, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		parsed[path] = f
-	}
-	return parsed
-}
-
-func TestEveryPackageIsListed(t *testing.T) {
-	for _, top := range []string{"cmd", "dedup", "internal", "proxy", "upstream"} {
-		err := filepath.WalkDir(top, func(path string, d fs.DirEntry, err error) error {
-			if err == nil && (d.Name() == "testdata" || slices.Contains(forTests, path)) {
-				return fs.SkipDir
-			}
-			if _, listed := allowed[filepath.Dir(path)]; strings.HasSuffix(path, ".go") && !listed {
-				t.Errorf("%s is in a package that layout_test.go does not list", path)
-			}
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-func TestImportsAreAllowed(t *testing.T) {
-	for folder, may := range allowed {
-		for path, f := range files(t, folder) {
-			for _, i := range f.Imports {
-				name, _ := strconv.Unquote(i.Path.Value)
-				ours, ok := strings.CutPrefix(name, module)
-				_, listed := allowed[ours]
-				isAllowed := listed && slices.Contains(strings.Fields(may+" "+everywhere), filepath.Base(ours))
-				if ok && !isAllowed || name == "testing" || strings.HasPrefix(name, "testing/") {
-					t.Errorf("%s imports %s", path, ours)
-				}
-			}
-		}
-	}
-}
-
-// A core decides. A table locks. A step waits and asks. The relay carries. No entry in allowed may
-// cross these borders.
-func TestBordersOfTheProxy(t *testing.T) {
-	const steps, tables = "tracking stamping keying", "windows receipts keyed writers"
-	never := map[string]string{
-		"proxy/internal/conn/relay":       steps + " " + tables + " ask",
-		"proxy/internal/produce":          "relay listen login",
-		"proxy/internal/track/tracking":   steps + " relay listen login produce",
-		"proxy/internal/retries/stamping": steps + " relay listen login produce",
-		"proxy/internal/ids/keying":       steps + " relay listen login produce",
-	}
-	for table := range strings.FieldsSeq(tables) {
-		never["proxy/"+table] = "step"
-	}
-	for folder := range allowed {
-		if strings.HasPrefix(folder, "proxy/internal/") && slices.Contains(strings.Fields(tables), filepath.Base(folder)) {
-			never[folder] = "step"
-		}
-	}
-	for folder, names := range never {
-		for name := range strings.FieldsSeq(names) {
-			if slices.Contains(strings.Fields(allowed[folder]), name) {
-				t.Errorf("%s may import %s", folder, name)
-			}
-		}
-	}
-}
-
-// The packages in internal serve all others. Of our packages, they import only each other and the
-// cores. That holds for their tests too, which may also use the harnesses.
-func TestInternalImportsNothingAbove(t *testing.T) {
-	err := filepath.WalkDir("internal", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") {
-			return err
-		}
-		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
-		if err != nil {
-			return err
-		}
-		for _, i := range f.Imports {
-			name, _ := strconv.Unquote(i.Path.Value)
-			ours, ok := strings.CutPrefix(name, module)
-			top, _, _ := strings.Cut(ours, "/")
-			isHarness := top == "test" && strings.HasSuffix(path, "_test.go")
-			if ok && top != "internal" && top != "dedup" && !isHarness {
-				t.Errorf("%s imports %s", path, ours)
-			}
-		}
-		return nil
-	})
+	file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return source{File: file, folder: path.Dir(name), isTest: strings.HasSuffix(name, "_test.go")}
 }
 
-// The cores are pure: no I/O, no goroutines, no channels, no locks and no clock.
-func TestCoresArePure(t *testing.T) {
-	for _, folder := range cores {
-		checkPure(t, folder)
-	}
-}
-
-func checkPure(t *testing.T, folder string) {
-	for path, f := range files(t, folder) {
-		for _, i := range f.Imports {
-			name, _ := strconv.Unquote(i.Path.Value)
-			if name != "slices" && name != "cmp" && !slices.Contains(cores, strings.TrimPrefix(name, module)) {
-				t.Errorf("%s imports %s; a core needs nothing but slices, cmp and other cores", path, name)
-			}
-		}
-		ast.Inspect(f, func(n ast.Node) bool {
-			switch n.(type) {
-			case *ast.GoStmt:
-				t.Errorf("%s starts a goroutine", path)
-			case *ast.ChanType, *ast.SendStmt, *ast.SelectStmt:
-				t.Errorf("%s uses a channel", path)
-			}
-			return true
-		})
-	}
-}
-
-// A warning without a kind would block the verdict "Protected", and the reference would lack it.
-func TestEachWarningIsDeclared(t *testing.T) {
-	for folder := range allowed {
-		for path, f := range files(t, folder) {
-			for n := range ast.Preorder(f) {
-				if call, ok := n.(*ast.CallExpr); ok && logsWarning.MatchString(types.ExprString(call.Fun)) {
-					t.Errorf("%s calls %s: declare the warning in internal/report/notice", path, types.ExprString(call.Fun))
-				}
-			}
+// brokenRules returns the rules that a file breaks, each with its cause.
+func (s source) brokenRules() (broken []string) {
+	for _, i := range s.Imports {
+		name, _ := strconv.Unquote(i.Path.Value)
+		if rule := s.ruleAgainst(name); rule != "" {
+			broken = append(broken, rule+", but it imports "+name)
 		}
 	}
+	if s.isTest {
+		return broken
+	}
+	for n := range ast.Preorder(s.File) {
+		if what := impurity(n); what != "" && slices.Contains(cores, s.folder) {
+			broken = append(broken, "a core is pure, but it has "+what)
+		}
+		// A warning without a kind would block the verdict "Protected", and the reference would lack it.
+		if call, ok := n.(*ast.CallExpr); ok && logsWarning.MatchString(types.ExprString(call.Fun)) {
+			broken = append(broken, "each warning is declared in internal/report/notice, but it calls "+types.ExprString(call.Fun))
+		}
+	}
+	return broken
 }
 
 var logsWarning = regexp.MustCompile(`(?i:log(ger)?)(\(\))?\.(Warn|Error)$`)
+
+// ruleAgainst returns the rule that forbids an import, or nothing.
+func (s source) ruleAgainst(imported string) string {
+	folder, isOurs := strings.CutPrefix(imported, module)
+	isAbove := isOurs && layerOf(folder) > layerOf(s.folder)
+	switch {
+	case isAbove && (!s.isTest || layerOf(s.folder) == 1): // the tests of the lowest layer need no proxy, either
+		return "a package imports nothing above its layer"
+	case s.isTest:
+		return ""
+	case isOurs && (isIn(folder, forTests...) || layerOf(folder) == 0), isIn(imported, "testing"):
+		return "the product imports nothing that is for tests"
+	case slices.Contains(cores, s.folder) && !slices.Contains(cores, folder) && !slices.Contains(forCores, imported):
+		return "a core imports only other cores, and " + strings.Join(forCores, ", ")
+	}
+	for _, b := range borders {
+		if slices.Contains(b.from, s.folder) && slices.Contains(b.to, folder) {
+			return b.rule
+		}
+	}
+	return ""
+}
+
+// forCores has the standard packages that a core may import. Of time, it may use only durations.
+var forCores = []string{"cmp", "math", "slices", "time"}
+
+var durations = []string{"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour"}
+
+// impurity names what a core must not have, or returns nothing. I/O and locks would need an import.
+func impurity(n ast.Node) string {
+	switch n := n.(type) {
+	case *ast.GoStmt:
+		return "a goroutine"
+	case *ast.ChanType, *ast.SendStmt, *ast.SelectStmt:
+		return "a channel"
+	case *ast.SelectorExpr:
+		if types.ExprString(n.X) == "time" && !slices.Contains(durations, n.Sel.Name) {
+			return "time." + n.Sel.Name
+		}
+	case *ast.ImportSpec:
+		if n.Name != nil && n.Path.Value == `"time"` {
+			return "another name for time"
+		}
+	}
+	return ""
+}
+
+func layerOf(folder string) int {
+	top, _, _ := strings.Cut(folder, "/")
+	return layers[top]
+}
+
+// isIn reports whether a path is one of some folders, or lies below one.
+func isIn(name string, folders ...string) bool {
+	return slices.ContainsFunc(folders, func(folder string) bool { return strings.HasPrefix(name+"/", folder+"/") })
+}
+
+func TestTheProductKeepsTheRules(t *testing.T) {
+	for top := range layers {
+		err := filepath.WalkDir(top, func(name string, d fs.DirEntry, err error) error {
+			if err == nil && (d.Name() == "testdata" || slices.Contains(forTests, name)) {
+				return fs.SkipDir
+			}
+			if strings.HasSuffix(name, ".go") {
+				for _, rule := range parse(t, name, nil).brokenRules() {
+					t.Errorf("%s: %s", name, rule)
+				}
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Otherwise a package that has moved would leave its rules behind.
+func TestTheRulesNamePackagesThatExist(t *testing.T) {
+	for _, folder := range slices.Concat(relay, clients, produce, asking, stepAPI, steps, tables, cores) {
+		if _, err := os.Stat(folder); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestEachRuleCanFail(t *testing.T) {
+	imports := func(folder string) string { return "import " + strconv.Quote(module+folder) }
+	for _, c := range []struct{ file, code, rule string }{
+		{"proxy/x.go", imports("cmd/oncegate/internal/check"), "above its layer"},
+		{"upstream/x.go", imports("proxy/stats"), "above its layer"},
+		{"internal/audit/x.go", imports("upstream"), "above its layer"},
+		{"internal/audit/x_test.go", imports("proxy"), "above its layer"},
+		{"dedup/cold/x.go", imports("proxy"), "above its layer"},
+		{"proxy/x.go", imports("test/kit/tap"), "for tests"},
+		{"proxy/x.go", imports("proxy/test/proxytest"), "for tests"},
+		{"proxy/x.go", `import "testing/synctest"`, "for tests"},
+		{steps[0] + "/x.go", imports(steps[1]), "steps don't know each other"},
+		{steps[2] + "/x.go", imports(produce[0]), "who calls it"},
+		{produce[0] + "/x.go", imports(relay[0]), "its connection"},
+		{relay[0] + "/x.go", imports(tables[0]), "only carries"},
+		{tables[0] + "/x.go", imports(stepAPI[0]), "knows no step"},
+		{"dedup/x.go", `import "sync"`, "only other cores"},
+		{"proxy/internal/ids/keyed/firstwrite/x.go", imports("internal/kafka/wire"), "only other cores"},
+		{"proxy/internal/conn/relay/pacing/x.go", "var now = time.Now()", "time.Now"},
+		{"dedup/x.go", `import clock "time"`, "another name"},
+		{"dedup/x.go", "func f() { go f() }", "a goroutine"},
+		{"dedup/x.go", "var c chan int", "a channel"},
+		{"proxy/x.go", `func f() { log.Warn("") }`, "each warning is declared"},
+	} {
+		got := parse(t, c.file, "package x\n"+c.code).brokenRules()
+		if len(got) != 1 || !strings.Contains(got[0], c.rule) {
+			t.Errorf("%s with %s breaks %q, want a rule with %q", c.file, c.code, got, c.rule)
+		}
+	}
+}
