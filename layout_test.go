@@ -32,12 +32,12 @@ var (
 	produce = []string{"proxy/internal/produce"}
 	asking  = []string{"proxy/internal/produce/ask"}
 	stepAPI = []string{"proxy/internal/produce/step"}
-	steps   = []string{"proxy/internal/track/tracking", "proxy/internal/retries/stamping", "proxy/internal/ids/keying"}
+	steps   = []string{"proxy/internal/track/tracking", "proxy/internal/retries/stamping", "proxy/internal/ids/idfilter"}
 	tables  = []string{
 		"proxy/internal/track/windows",
 		"proxy/internal/retries/receipts",
-		"proxy/internal/retries/writers",
-		"proxy/internal/ids/keyed",
+		"proxy/internal/retries/connections",
+		"proxy/internal/ids/idtable",
 	}
 	cores = []string{
 		"dedup",
@@ -59,10 +59,10 @@ var (
 		"internal/skipped/deadletter/outbox",
 		"internal/skipped/inbox/lease",
 		"internal/skipped/inbox/ledger",
-		"internal/store/keystore/flow",
+		"internal/store/redisstore/flow",
 		"proxy/internal/conn/liveness/reach",
 		"proxy/internal/conn/relay/pacing",
-		"proxy/internal/ids/keyed/firstwrite",
+		"proxy/internal/ids/idtable/firstwrite",
 		"proxy/internal/writer/core",
 	}
 )
@@ -222,7 +222,7 @@ func TestEachRuleCanFail(t *testing.T) {
 		{relay[0] + "/x.go", imports(tables[0]), "only carries"},
 		{tables[0] + "/x.go", imports(stepAPI[0]), "knows no step"},
 		{"dedup/x.go", `import "sync"`, "only other cores"},
-		{"proxy/internal/ids/keyed/firstwrite/x.go", imports("internal/kafka/wire"), "only other cores"},
+		{"proxy/internal/ids/idtable/firstwrite/x.go", imports("internal/kafka/wire"), "only other cores"},
 		{"proxy/internal/conn/relay/pacing/x.go", "var now = time.Now()", "time.Now"},
 		{"dedup/x.go", `import clock "time"`, "another name"},
 		{"dedup/x.go", "func f() { go f() }", "a goroutine"},

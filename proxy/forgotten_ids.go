@@ -10,14 +10,14 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/ids/sizing"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
 
 // noticeForgottenIDs logs one notice for each rule whose ids were forgotten early for lack of memory.
 // The notice names the real window. It also names the setting that would give all rules their whole
 // windows at their present rates.
-func noticeForgottenIDs(board *notices.Board, log *zap.Logger, rules []keyed.RuleStats) {
+func noticeForgottenIDs(board *notices.Board, log *zap.Logger, rules []idtable.RuleStats) {
 	for _, r := range rules {
 		if r.Dropped == 0 || r.Whole >= r.Window {
 			continue

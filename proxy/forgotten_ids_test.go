@@ -7,17 +7,17 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
 
 func TestNoticeOfForgottenIDs(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
-	rules := []keyed.RuleStats{
-		{Rule: &keyed.Rule{Topics: "quiet"}, Window: day, Whole: day, Keys: 600_000},
-		{Rule: &keyed.Rule{Topics: "busy"}, Window: day, Whole: 1000 * time.Second, Keys: 1_000_000},
-		{Rule: &keyed.Rule{Topics: "watched", Observe: true}, Window: time.Hour, Whole: 30 * time.Minute, Keys: 1_600_000},
+	rules := []idtable.RuleStats{
+		{Rule: &idtable.Rule{Topics: "quiet"}, Window: day, Whole: day, Keys: 600_000},
+		{Rule: &idtable.Rule{Topics: "busy"}, Window: day, Whole: 1000 * time.Second, Keys: 1_000_000},
+		{Rule: &idtable.Rule{Topics: "watched", Observe: true}, Window: time.Hour, Whole: 30 * time.Minute, Keys: 1_600_000},
 	}
 	var board notices.Board
 	noticeForgottenIDs(&board, zap.NewNop(), rules)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/sizing"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
 
@@ -31,7 +31,7 @@ func (p *Proxy) Notices() []Notice {
 
 // noteChangedRules marks the notices about the topics whose rule has changed. The status page ends those of
 // them that the rule has caused.
-func (p *Proxy) noteChangedRules(before, after *keyed.Rules) {
+func (p *Proxy) noteChangedRules(before, after *idtable.Rules) {
 	for _, n := range p.common.Notices.All() {
 		was, is := before.Of(n.Topic), after.Of(n.Topic)
 		if n.Topic != "" && was != is && (was == nil || is == nil || *was != *is) {

@@ -7,7 +7,7 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/report/roster"
 )
 
@@ -129,7 +129,7 @@ func (p *Proxy) withFailing(all []ProducerState, seen *roster.View) []ProducerSt
 
 // howWritten returns how Oncegate would handle a client's batches if they did not fail.
 func (p *Proxy) howWritten(topic string, isIdempotent bool) roster.How {
-	var rule *keyed.Rule
+	var rule *idtable.Rule
 	if p.keys != nil {
 		rule = p.keys.Rules().Of(topic)
 	}

@@ -26,13 +26,13 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/conn/listen"
 	"github.com/oncegate/oncegate/proxy/internal/conn/login"
 	"github.com/oncegate/oncegate/proxy/internal/conn/relay"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/produce"
 	"github.com/oncegate/oncegate/proxy/internal/produce/clock"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+	"github.com/oncegate/oncegate/proxy/internal/retries/connections"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
-	"github.com/oncegate/oncegate/proxy/internal/retries/writers"
 	"github.com/oncegate/oncegate/proxy/internal/track/windows"
 	"github.com/oncegate/oncegate/proxy/stats"
 	"github.com/oncegate/oncegate/upstream"
@@ -78,7 +78,7 @@ type Config struct {
 	StampExcept string
 	InDoubtTTL  time.Duration    // how long a batch is remembered in case its client sends it again
 	Journal     *journal.Journal // keeps stamped batches in case the process is killed; nil for none
-	Keys        keyed.Config     // the rules for topics whose messages have ids
+	Keys        idtable.Config   // the rules for topics whose messages have ids
 	Idle        time.Duration    // after this time without use, a producer's window moves to the cache of idle producers
 	RaiseAcks   bool             // send batches upstream with acks −1 instead of 1 if they may be sent twice
 	RaiseAcks0  bool             // write batches with acks=0 like those with acks −1, and keep the responses from their client
@@ -112,8 +112,8 @@ type Proxy struct {
 	windows   *windows.Table
 	idle      *cold.Cache
 	receipts  *receipts.Table
-	keys      *keyed.Keys // nil if no topic has a rule
-	writers   writers.Table
+	keys      *idtable.Keys // nil if no topic has a rule
+	writers   connections.Table
 	ends      *peer.Watch // notices when a peer closes its connection
 	// connGeneration changes when a broker closes one of Oncegate's own connections.
 	connGeneration atomic.Uint64
@@ -180,7 +180,7 @@ func Start(cfg Config) (*Proxy, error) {
 		return nil, err
 	}
 	p.windows = windows.New(dedup.Options{Recall: p.idle.Recall, Demote: p.idle.Demote}, p.common.Clients.Wake)
-	p.keys, err = keyed.New(cfg.Keys)
+	p.keys, err = idtable.New(cfg.Keys)
 	if err != nil {
 		p.idle.Close()
 		return nil, err
@@ -288,7 +288,7 @@ func (p *Proxy) RememberPorts(dir string, unused bool) { p.listeners.RememberPor
 
 // SetKeyRules replaces the rules in Config.Keys, which must not have been nil. They apply from each
 // producer's next batch. The retry of an idempotent producer keeps the rule of its first attempt.
-func (p *Proxy) SetKeyRules(rules []keyed.Rule) {
+func (p *Proxy) SetKeyRules(rules []idtable.Rule) {
 	before := p.keys.Rules()
 	p.keys.SetRules(rules)
 	p.noteChangedRules(before, p.keys.Rules())

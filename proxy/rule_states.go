@@ -1,14 +1,14 @@
 package proxy
 
 import (
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
 // RuleState describes a rule for ids, and holds its counts.
 type RuleState struct {
 	Name string // its topics and its identity
-	keyed.RuleStats
+	idtable.RuleStats
 	stats.Tally
 	Doubts stats.Doubts
 }
@@ -36,7 +36,7 @@ func (p *Proxy) WatchEarlierIDs() {
 }
 
 // keepCounts keeps the counts of these rules, and forgets those of all others.
-func (p *Proxy) keepCounts(rules []keyed.Rule) {
+func (p *Proxy) keepCounts(rules []idtable.Rule) {
 	names := make([]stats.RuleName, len(rules))
 	for i := range rules {
 		names[i] = rules[i].Name()

@@ -3,7 +3,7 @@ package proxy
 import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/cold"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
@@ -17,7 +17,7 @@ func (p *Proxy) IdleStats() cold.Stats { return p.idle.Stats() }
 func (p *Proxy) WindowStats() dedup.Stats { return p.windows.Stats() }
 
 // KeyStats returns the counters for ids. They are zero if no topic has a rule.
-func (p *Proxy) KeyStats() keyed.Stats { return p.keys.Stats() }
+func (p *Proxy) KeyStats() idtable.Stats { return p.keys.Stats() }
 
 // OpenCopies returns the number of open copies. An open copy is a stamped batch whose client certainly
 // got no acknowledgement, and may send it again.

@@ -48,7 +48,7 @@ stores: ## ids in each of STORES, whose masters die, hang or lose ids; installs 
 	@code=0; for store in $(STORES); do export ONCEGATE_TEST_STORE=$$store; echo "*** $$store"; \
 		$(LONG) -parallel 4 ./test/stores -full || code=1; \
 		test $$store = redis && continue; \
-		$(LONG) -run . ./internal/store/keystore ./test/fill || code=1; \
+		$(LONG) -run . ./internal/store/redisstore ./test/fill || code=1; \
 		$(LONG) -run 'TestFilling|Slow(Store|Claim)' ./proxy/test/keys || code=1; \
 		$(LONG) -run TestPodsOfTwoReleasesRace ./test/compat || code=1; \
 		$(LONG) -run 'TestKeys(OutliveKills|AtEachStep)/^(shared|emptied)' ./test/e2e || code=1; \

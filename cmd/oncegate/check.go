@@ -21,7 +21,7 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/socket/peer"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 )
 
 const checkUsage = `oncegate check asks a running Oncegate whether it is ready. It also prints what keeps
@@ -175,12 +175,12 @@ func checkStore(ctx context.Context, cfg *config.Config, report *check.Report) {
 	if err != nil && usesStore(cfg) { // fileFaults has reported it
 		return
 	}
-	var memory keystore.Memory
+	var memory redisstore.Memory
 	if err == nil {
 		shared.OnWarning = func(text string) { report.Note(text, "") }
-		memory, err = keystore.Probe(ctx, shared)
+		memory, err = redisstore.Probe(ctx, shared)
 	}
-	remedy := cmp.Or(keystore.CertificateRemedy(err),
+	remedy := cmp.Or(redisstore.CertificateRemedy(err),
 		"check IDEMPOTENCY_STORE, and the settings for its login and TLS; it must be Redis 7 or newer, and allow GET, SET, DEL, EVAL and INFO")
 	report.Store = check.No
 	switch {

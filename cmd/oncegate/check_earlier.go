@@ -16,7 +16,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/upstream"
 )
 
@@ -74,7 +74,7 @@ func hasGoneBack(ctx context.Context, cfg *config.Config, t *filling.Topic) bool
 	if err != nil {
 		return false
 	}
-	at, _ := keystore.ProbeWentBack(ctx, shared, t)
+	at, _ := redisstore.ProbeWentBack(ctx, shared, t)
 	return time.Since(time.UnixMilli(at)) < filling.LossShownFor
 }
 
@@ -84,6 +84,6 @@ func storeLacksAny(ctx context.Context, cfg *config.Config, s filling.Sample) bo
 	if err != nil {
 		return true
 	}
-	held, err := keystore.ProbeIDs(ctx, shared, s.IDs)
+	held, err := redisstore.ProbeIDs(ctx, shared, s.IDs)
 	return err != nil || slices.Contains(held, nil)
 }

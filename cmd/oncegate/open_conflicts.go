@@ -14,7 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/skipped/inbox"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -114,7 +114,7 @@ func (all *conflictWatches) awaitKafka(ctx context.Context, terms string) (_ inb
 		if err == nil {
 			clusterID := cmp.Or(resp.(*kmsg.MetadataResponse).ClusterID, new(string))
 			digest := sha256.Sum256([]byte(*clusterID + terms))
-			return keystore.OpenConflictsOf(all.keys.Store, fmt.Sprintf("%x", digest[:16])), true
+			return redisstore.OpenConflictsOf(all.keys.Store, fmt.Sprintf("%x", digest[:16])), true
 		}
 		time.Sleep(time.Second)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/proxy/keyed"
 )
 
@@ -33,8 +33,8 @@ type startup struct {
 	started atomic.Bool
 	log     *zap.Logger
 
-	store    *keystore.Store // nil if there is none, or if writes go on without it
-	enforces atomic.Bool     // one of the current rules
+	store    *redisstore.Store // nil if there is none, or if writes go on without it
+	enforces atomic.Bool       // one of the current rules
 }
 
 // withStartup adds the startup probe to the routes of admin.
@@ -70,7 +70,7 @@ func (s *startup) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // for a dead-letter topic.
 func (s *startup) serveFirst(w http.ResponseWriter, r *http.Request) {
 	if s.store != nil && s.enforces.Load() {
-		if why := keystore.WhyUnusable(s.store); why != "" {
+		if why := redisstore.WhyUnusable(s.store); why != "" {
 			http.Error(w, "not ready: an enforced rule needs IDEMPOTENCY_STORE, but "+why, http.StatusServiceUnavailable)
 			return
 		}

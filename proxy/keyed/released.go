@@ -10,26 +10,26 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/recent"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 	"github.com/oncegate/oncegate/upstream"
 )
 
 // The names in this file keep programs working that were written for an earlier release. The proxy does not use
-// them. Each method calls its counterpart in proxy/internal/ids/keyed, which has the documentation.
+// them. Each method calls its counterpart in proxy/internal/ids/idtable, which has the documentation.
 
 // Deprecated: these are a part of the proxy's implementation.
 type (
-	Partition = keyed.Partition
-	Reading   = keyed.Reading
-	Rules     = keyed.Rules
+	Partition = idtable.Partition
+	Reading   = idtable.Reading
+	Rules     = idtable.Rules
 )
 
 // Deprecated: these are a part of the proxy's implementation.
 var (
-	ErrUnreadable = keyed.ErrUnreadable
-	ErrNoSchema   = keyed.ErrNoSchema
-	AtOnce        = keyed.NoWait
+	ErrUnreadable = idtable.ErrUnreadable
+	ErrNoSchema   = idtable.ErrNoSchema
+	AtOnce        = idtable.NoWait
 )
 
 // Keys holds the ids that an Oncegate knows.
@@ -40,7 +40,7 @@ type Keys struct {
 	//lint:ignore SA1019 the field was released with this type
 	Errands upstream.Errands
 
-	inner   *keyed.Keys
+	inner   *idtable.Keys
 	mu      sync.Mutex
 	without recent.Map[keys.Producer, struct{}]
 }
@@ -49,7 +49,7 @@ type Keys struct {
 //
 // Deprecated: the proxy makes its own Keys from proxy.Config.
 func New(cfg Config) (k *Keys, err error) {
-	inner, err := keyed.New(cfg)
+	inner, err := idtable.New(cfg)
 	if inner == nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func New(cfg Config) (k *Keys, err error) {
 }
 
 // in returns the counterpart of k, which may be nil.
-func (k *Keys) in() *keyed.Keys {
+func (k *Keys) in() *idtable.Keys {
 	if k == nil {
 		return nil
 	}
@@ -101,11 +101,11 @@ type Batch struct {
 	First     int32
 	Last      int32
 
-	inner keyed.Batch
+	inner idtable.Batch
 }
 
 // in copies the fields to the batch's counterpart, and returns that.
-func (kb *Batch) in() *keyed.Batch {
+func (kb *Batch) in() *idtable.Batch {
 	kb.copyFields(true)
 	return &kb.inner
 }
@@ -283,7 +283,7 @@ func (k *Keys) GiveUp(kb *Batch) {
 
 func (k *Keys) Join(ctx context.Context, kb *Batch) (open bool, err error) {
 	defer kb.out()
-	all, err := k.in().KeyStore().AddWriters(ctx, []*keyed.Batch{kb.in()})
+	all, err := k.in().KeyStore().AddWriters(ctx, []*idtable.Batch{kb.in()})
 	return all[0], err
 }
 
@@ -294,18 +294,18 @@ func (k *Keys) Release(ctx context.Context, kb *Batch) {
 
 func (k *Keys) Submit(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) keys.Verdict {
 	defer kb.out()
-	return k.in().Submit(kb.in(), func(_ *keyed.Batch, c *keys.Claim) bool { return isForgotten(kb, c) })
+	return k.in().Submit(kb.in(), func(_ *idtable.Batch, c *keys.Claim) bool { return isForgotten(kb, c) })
 }
 
 func (k *Keys) SubmitUnknown(kb *Batch, isForgotten func(*Batch, *keys.Claim) bool) bool {
 	defer kb.out()
-	return k.in().SubmitIfNoneStored(kb.in(), func(_ *keyed.Batch, c *keys.Claim) bool { return isForgotten(kb, c) })
+	return k.in().SubmitIfNoneStored(kb.in(), func(_ *idtable.Batch, c *keys.Claim) bool { return isForgotten(kb, c) })
 }
 
 func (k *Keys) Look(all []*Batch) { k.Claim(context.Background(), all) }
 
 func (k *Keys) Claim(ctx context.Context, all []*Batch) (forwarded int, err error) {
-	inner := make([]*keyed.Batch, len(all))
+	inner := make([]*idtable.Batch, len(all))
 	for i, kb := range all {
 		inner[i] = kb.in()
 		defer kb.out()

@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
@@ -38,7 +38,7 @@ func TestReleasedNames(t *testing.T) {
 func TestAbandonFreesSharedIDs(t *testing.T) {
 	addr := redis.Start(t).Addr
 	open := func() *Keys {
-		store, err := keystore.Open(keystore.Config{Addresses: []string{addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
+		store, err := redisstore.Open(redisstore.Config{Addresses: []string{addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
 		if err != nil {
 			t.Fatal(err)
 		}

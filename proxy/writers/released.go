@@ -1,16 +1,16 @@
 // Package writers keeps programs working that were written for an earlier release. The code and its
-// documentation are in proxy/internal/retries/writers.
+// documentation are in proxy/internal/retries/connections.
 //
 // Deprecated: this is a part of the proxy's implementation. Use package proxy.
 package writers
 
 import (
-	"github.com/oncegate/oncegate/proxy/internal/retries/writers"
+	"github.com/oncegate/oncegate/proxy/internal/retries/connections"
 )
 
 type (
-	Table  = writers.Table
-	Writer = writers.Writer
+	Table  = connections.Table
+	Writer = connections.Writer
 )
 
-const MostPartitions = writers.MaxPartitions
+const MostPartitions = connections.MaxPartitions

@@ -12,12 +12,12 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
-func open(addr string) (*keystore.Store, error) {
-	return keystore.Open(keystore.Config{Addresses: []string{addr}, Window: 24 * time.Hour, Bytes: 1 << 20, Log: zap.NewNop()})
+func open(addr string) (*redisstore.Store, error) {
+	return redisstore.Open(redisstore.Config{Addresses: []string{addr}, Window: 24 * time.Hour, Bytes: 1 << 20, Log: zap.NewNop()})
 }
 
 // record returns record number n. Its key is as random as a digest.
@@ -27,9 +27,9 @@ func record(n int64) keys.Record {
 }
 
 // claim tries again while the store stalls, as a producer would.
-func claim(s *keystore.Store, b *keystore.Batch) (err error) {
+func claim(s *redisstore.Store, b *redisstore.Batch) (err error) {
 	wait.For(wait.Limit, func() bool {
-		err = s.Claim(context.Background(), []*keystore.Batch{b})
+		err = s.Claim(context.Background(), []*redisstore.Batch{b})
 		return err == nil
 	})
 	return err
@@ -62,8 +62,8 @@ func (p plan) add(ctx context.Context, addr string, have, want int64) (added int
 }
 
 // store stores a batch of records. The offset of each is its number.
-func store(s *keystore.Store, from, to int64) error {
-	b := &keystore.Batch{Slot: keys.Slot{Topic: [16]byte{1}, ProducerID: from + 1, From: from}, At: time.Now().UnixMilli()}
+func store(s *redisstore.Store, from, to int64) error {
+	b := &redisstore.Batch{Slot: keys.Slot{Topic: [16]byte{1}, ProducerID: from + 1, From: from}, At: time.Now().UnixMilli()}
 	for n := from; n < to; n++ {
 		b.Records = append(b.Records, record(n))
 	}
@@ -88,7 +88,7 @@ func verify(addr string, have int64) error {
 		return err
 	}
 	defer s.Close()
-	b := &keystore.Batch{Slot: keys.Slot{Topic: [16]byte{1}}, At: time.Now().UnixMilli()}
+	b := &redisstore.Batch{Slot: keys.Slot{Topic: [16]byte{1}}, At: time.Now().UnixMilli()}
 	step := max(1, have/1000)
 	for n := int64(0); n < have; n += step {
 		b.Records = append(b.Records, record(n))

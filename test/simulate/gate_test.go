@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/store/journal"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/upstream"
@@ -155,7 +155,7 @@ func (w *world) keyConfig(g *gate, again bool, log *zap.Logger) keyed.Config {
 	switch {
 	case w.store != nil:
 		var err error
-		cfg.Store, err = keystore.Open(keystore.Config{
+		cfg.Store, err = redisstore.Open(redisstore.Config{
 			Addresses: []string{storeAddr}, Window: cfg.Window, Bytes: cfg.Bytes, Log: log, Pause: 20*time.Millisecond + offBeat,
 			MSETEX:  w.plan.hasMSETEX(),
 			Network: func(ctx context.Context, _ string) (net.Conn, error) { return w.store.dial(ctx, g) },

@@ -91,7 +91,7 @@ func (g bug) result(command []string, answer []byte) []byte {
 	if g != pendingIsStored || !isClaim(command) || !bytes.HasPrefix(value, []byte("P")) {
 		return answer
 	}
-	// The key is stored in the slot's partition, at offset −1 (see internal/store/keystore/value.go).
+	// The key is stored in the slot's partition, at offset −1 (see internal/store/redisstore/value.go).
 	stored := slices.Concat([]byte("S"), value[1:5], bytes.Repeat([]byte{0xff}, 8), []byte{0, 0})
 	return fmt.Appendf(nil, "$%d\r\n%s\r\n", len(stored), stored)
 }

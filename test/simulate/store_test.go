@@ -18,13 +18,13 @@ import (
 	"github.com/alicebob/miniredis/v2/proto"
 	"github.com/alicebob/miniredis/v2/server"
 
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 const storeAddr = "store:6379"
 
-// store is the shared store of keys. The proxy talks to it through the real internal/store/keystore and
+// store is the shared store of keys. The proxy talks to it through the real internal/store/redisstore and
 // go-redis. miniredis runs the commands and the Lua scripts. It is called directly, so that the
 // simulation decides when a command runs.
 type store struct {
@@ -42,9 +42,9 @@ type store struct {
 	written []*pipeline // since the last call of collect
 
 	// Only the simulation's goroutine uses these:
-	sent     map[int]int       // number of pipelines, by gate
-	users    []*keystore.Store // of all gates so far
-	troubled time.Duration     // until when an Oncegate may take the store to be down
+	sent     map[int]int         // number of pipelines, by gate
+	users    []*redisstore.Store // of all gates so far
+	troubled time.Duration       // until when an Oncegate may take the store to be down
 }
 
 // storeConn is a connection from the proxy to the store.
@@ -325,7 +325,7 @@ func (s *store) trouble(d time.Duration) {
 
 // checkAlarms reports a violation if a store that has never stopped is said to have lost data.
 func (s *store) checkAlarms() {
-	if s.starts == 0 && slices.ContainsFunc(s.users, func(u *keystore.Store) bool { return u.Stats().Losses > 0 }) {
+	if s.starts == 0 && slices.ContainsFunc(s.users, func(u *redisstore.Store) bool { return u.Stats().Losses > 0 }) {
 		s.w.violate("the store has lost nothing, but an Oncegate says that it has")
 	}
 }

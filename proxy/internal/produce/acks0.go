@@ -12,7 +12,7 @@ import (
 // Pass reports whether the writer takes no batch of a request with acks=0 and the given size, and then counts it. The
 // caller must forward it. Otherwise the caller must treat it like any other request, and set Request.Acks0.
 func (s *Pipeline) Pass(size int) bool {
-	forIDs, _ := s.keying.Memory()
+	forIDs, _ := s.idfilter.Memory()
 	isTooLarge := forIDs > 0 && int64(size)+int64(len(s.view.Partitions))*partitionBytes+forIDs > s.cfg.MemoryBudget
 	if !isTooLarge && (forIDs > 0 || s.wouldStampAny()) {
 		return false
@@ -27,7 +27,7 @@ func (s *Pipeline) Pass(size int) bool {
 			how = roster.NotAnswered
 		}
 		s.stamping.ReplaceValues(i)
-		s.keying.NoticeForwarded(part, isTooLarge)
+		s.idfilter.NoticeForwarded(part, isTooLarge)
 	}
 	s.notePassing(how)
 	return true
@@ -49,7 +49,7 @@ func (s *Pipeline) finishAcks0(p *step.Request) {
 		switch b := &p.Batches[i]; {
 		case b.Disposition == step.Untracked:
 			s.stamping.ReplaceValues(i)
-			s.keying.NoticeForwarded(part, false)
+			s.idfilter.NoticeForwarded(part, false)
 		case b.Disposition == step.Local && b.Response.ErrorCode != wire.None:
 			s.refuseAcks0(s.client.Topics.Name(part.Topic, part.TopicID))
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 // Messages that were sent twice are counted when their batch gets a success, so an attempt that fails
-// counts nothing. Package keying counts the repeats that it skips.
+// counts nothing. Package idfilter counts the repeats that it skips.
 
 // countLocal counts the messages of batch i, which Oncegate answers itself.
 func (s *Pipeline) countLocal(p *step.Request, i int) {

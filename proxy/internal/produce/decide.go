@@ -33,7 +33,7 @@ const (
 // the request is too large for the whole memory budget.
 func (s *Pipeline) Memory(ofFrame int64) (int64, error) {
 	partitions := len(s.view.Partitions)
-	ofIDs, ofJobs := s.keying.Memory()
+	ofIDs, ofJobs := s.idfilter.Memory()
 	more := int64(max(0, partitions-fewPartitions))*partitionBytes + ofIDs
 	if ofFrame+more > s.cfg.MemoryBudget {
 		return 0, &frame.Error{Reason: fmt.Sprintf("a Produce request for %d partitions needs more memory than MEMORY_BUDGET_BYTES=%d", partitions, s.cfg.MemoryBudget)}
@@ -91,14 +91,14 @@ func (s *Pipeline) Decide(p *step.Request) error {
 // under a rule.
 func (s *Pipeline) takeForWriter(p *step.Request) error {
 	s.stamping.FindExcepted(p)
-	if err := s.keying.ChooseRules(p); err != nil {
+	if err := s.idfilter.ChooseRules(p); err != nil {
 		return err
 	}
 	if err := s.stamping.LeaveOutRetries(p); err != nil {
 		return err
 	}
 	if s.cfg.Keys != nil {
-		if err := s.keying.ReadIDs(p); err != nil {
+		if err := s.idfilter.ReadIDs(p); err != nil {
 			return err
 		}
 		s.stamping.FollowRules(p)
@@ -134,7 +134,7 @@ func (s *Pipeline) needsWriter(p *step.Request) bool {
 		return false
 	}
 	for i := range s.view.Partitions {
-		if s.keying.HasRule(&s.view.Partitions[i]) {
+		if s.idfilter.HasRule(&s.view.Partitions[i]) {
 			return true
 		}
 	}
@@ -144,7 +144,7 @@ func (s *Pipeline) needsWriter(p *step.Request) bool {
 // hasOwnSequences reports whether a batch of the request goes to the broker with its client's producer id.
 func (s *Pipeline) hasOwnSequences() bool {
 	for i := range s.view.Partitions {
-		if part := &s.view.Partitions[i]; part.Batch.ProducerID >= 0 && !s.keying.HasRule(part) {
+		if part := &s.view.Partitions[i]; part.Batch.ProducerID >= 0 && !s.idfilter.HasRule(part) {
 			return true
 		}
 	}
@@ -206,7 +206,7 @@ func (s *Pipeline) confirmTopics(p *step.Request) error {
 
 // leaseAhead asks for a producer id, if the request will need one from its client's own login.
 func (s *Pipeline) leaseAhead() {
-	if s.client.SASLPassthrough.Load() && s.writers.LacksProducer(s.keying.HasRule(&s.view.Partitions[0])) {
+	if s.client.SASLPassthrough.Load() && s.writers.LacksProducer(s.idfilter.HasRule(&s.view.Partitions[0])) {
 		s.ask.LeaseAhead()
 	}
 }

@@ -1,6 +1,6 @@
 // Package produce takes a Produce request and its response through the steps.
 //
-// For a request (decide.go), keying, stamping and tracking each decide on the batches that they handle. Batches that
+// For a request (decide.go), idfilter, stamping and tracking each decide on the batches that they handle. Batches that
 // Oncegate answers itself are removed from the request. Those without a producer id, and those under a rule, go to the
 // writer, whose results come back in written.go. The others go to the client's broker. For its response (settle.go),
 // tracking learns the result, and the local responses are merged in. delivery.go tells the steps which responses have
@@ -16,14 +16,14 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/internal/store/journal"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keying"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idfilter"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+	"github.com/oncegate/oncegate/proxy/internal/retries/connections"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/retries/stamping"
-	"github.com/oncegate/oncegate/proxy/internal/retries/writers"
 	"github.com/oncegate/oncegate/proxy/internal/track/tracking"
 	"github.com/oncegate/oncegate/proxy/internal/track/windows"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
@@ -38,9 +38,9 @@ type Config struct {
 
 	Windows        *windows.Table
 	Receipts       *receipts.Table
-	Keys           *keyed.Keys      // nil if no topic has a rule
+	Keys           *idtable.Keys    // nil if no topic has a rule
 	Journal        *journal.Journal // nil for none
-	Writers        *writers.Table
+	Writers        *connections.Table
 	Ends           *peer.Watch
 	ConnGeneration *atomic.Uint64 // see writer.Config
 
@@ -50,7 +50,7 @@ type Config struct {
 	ask      ask.Config
 	tracking tracking.Config
 	stamping stamping.Config
-	keying   keying.Config
+	idfilter idfilter.Config
 }
 
 // InitSteps gives each step its part of c, and returns c. It must be called before the first connection.
@@ -66,7 +66,7 @@ func (c *Config) InitSteps() *Config {
 	if c.Keys != nil {
 		c.Originals.Client, c.Originals.Cluster, c.Originals.Bytes = &c.Leaders, c.Cluster, c.Keys.Bytes/4
 	}
-	c.keying = keying.Config{Common: c.Common, Keys: c.Keys, Windows: c.Windows}
+	c.idfilter = idfilter.Config{Common: c.Common, Keys: c.Keys, Windows: c.Windows}
 	return c
 }
 
@@ -90,7 +90,7 @@ type Pipeline struct {
 	ask      ask.Broker
 	tracking tracking.Step
 	stamping stamping.Step
-	keying   keying.Step
+	idfilter idfilter.Step
 	writers  writer.Set
 
 	// Used by the goroutine that reads the requests.
@@ -127,7 +127,7 @@ func (s *Pipeline) Init(cfg *Config, client *step.Client, conn writer.Conn, rewr
 	s.ask.Init(&cfg.ask, client, &s.view)
 	s.tracking.Init(&cfg.tracking, client, &s.view, &s.sent, &s.ask, s.stamping.ReplaceValues)
 	s.stamping.Init(&cfg.stamping, client, &s.view, &s.ask, &s.writers)
-	s.keying.Init(&cfg.keying, client, &s.view, &s.ask, &s.writers, &s.stamping)
+	s.idfilter.Init(&cfg.idfilter, client, &s.view, &s.ask, &s.writers, &s.stamping)
 	s.stamping.Rewrite = rewrite
 }
 

@@ -85,7 +85,7 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 			return nil, &step.ProtocolError{Fault: "the broker's answer lacks a partition that is in the request"}
 		}
 	}
-	s.keying.Observe(p, r, &s.sent)
+	s.idfilter.Observe(p, r, &s.sent)
 	if p.HasStamped() {
 		return nil, s.keepResponses(p, r, response)
 	}

@@ -23,8 +23,8 @@ type owner struct{ *Pipeline }
 func (s owner) Stamped(part *writer.Part)   { s.stamping.Stamped(part) }
 func (s owner) Unstamped(part *writer.Part) { s.stamping.Unstamped(part) }
 
-func (s owner) Completed(part *writer.Part) { s.keying.NoteCompleted(part) }
-func (s owner) Filter(jobs []*writer.Job)   { s.keying.Filter(jobs) }
+func (s owner) Completed(part *writer.Part) { s.idfilter.NoteCompleted(part) }
+func (s owner) Filter(jobs []*writer.Job)   { s.idfilter.Filter(jobs) }
 
 func (s owner) Done(part *writer.Part) {
 	p := part.Request
@@ -36,7 +36,7 @@ func (s owner) Done(part *writer.Part) {
 	}
 	if part.Outcome == core.Stored {
 		if b.Rule != nil {
-			s.keying.NoteWritten(part)
+			s.idfilter.NoteWritten(part)
 		}
 		s.noteWritten(part)
 	} else {
@@ -174,7 +174,7 @@ func (s *Pipeline) responseTo(p *step.Request, v *step.View) (response []byte, e
 	if err := v.Read(p.Frame); err != nil {
 		return nil, err
 	}
-	s.keying.ObserveWritten(p, v)
+	s.idfilter.ObserveWritten(p, v)
 	if p.Acks0 {
 		return p.Response[:0], nil
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/batches"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -122,7 +122,7 @@ func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
 	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, c := range []struct{ policy, precaution, values string }{
 			{"compact", "", "onon"},
-			{"delete", keyed.PrecautionOn, "onon"},
+			{"delete", idtable.PrecautionOn, "onon"},
 			{"unknown", "", "onon"},
 			{"delete", "", "ono"},
 		} {

@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -117,9 +117,9 @@ func TestKeysOfContentEndWithTheWindow(t *testing.T) {
 		id, c, b := r.Kafka.Topics().ID([]byte(Topic), [16]byte{}), r.Direct(t), Plain(0, "a", Recent)
 		b.PID, b.Epoch, b.First = c.ProducerID(), 0, 0
 		decoded, _ := records.Decode(b.Encode())
-		left := &keystore.Batch{Slot: keys.Slot{Topic: id, ProducerID: b.PID}, At: time.Now().Add(-age).UnixMilli()}
+		left := &redisstore.Batch{Slot: keys.Slot{Topic: id, ProducerID: b.PID}, At: time.Now().Add(-age).UnixMilli()}
 		left.Records, _ = decoded.Keys(&records.Identity{By: records.ByContent, Header: "id", Scope: string(id[:])})
-		if err := r.Keys.Store.Claim(t.Context(), []*keystore.Batch{left}); err != nil {
+		if err := r.Keys.Store.Claim(t.Context(), []*redisstore.Batch{left}); err != nil {
 			t.Fatal(err)
 		}
 		c.Produce(ProduceRequest(9, -1, b))

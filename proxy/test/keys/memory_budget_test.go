@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keying"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idfilter"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/audited"
 	"github.com/oncegate/oncegate/test/kit/batches"
@@ -63,7 +63,7 @@ func TestKeyedRecordsTakeMemory(t *testing.T) {
 	t.Parallel()
 	const count = 1000
 	r := NewKeyedRig(t, func(c *proxy.Config) {
-		c.MemoryBudget = 3 * count * keying.RecordBytes / 2
+		c.MemoryBudget = 3 * count * idfilter.RecordBytes / 2
 		c.MaxFrame = int(c.MemoryBudget) // one request may take the larger of the two
 	})
 	c, many := r.Dial(t), strings.Repeat("a", count)
@@ -71,7 +71,7 @@ func TestKeyedRecordsTakeMemory(t *testing.T) {
 	held, req := r.HoldProduce(release), ProduceRequest(9, 1, Plain(0, many, Recent))
 	id := c.Send(req)
 	<-held
-	Expect(t, "they are counted", r.Memory.Used() > count*keying.RecordBytes, true)
+	Expect(t, "they are counted", r.Memory.Used() > count*idfilter.RecordBytes, true)
 	close(release)
 	Expect(t, "answer", AnswersOf(c.Receive(req, id))[0].Code, 0)
 	Eventually(t, "the memory is given back", func() bool { return r.Memory.Used() == 0 })

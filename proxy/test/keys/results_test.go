@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/stats"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/proxy/test/steptest"
@@ -20,7 +20,7 @@ import (
 
 // These tests are about what each record of a rule is counted as.
 
-var byID = keyed.Rule{By: records.ByHeader, Header: "id"}
+var byID = idtable.Rule{By: records.ByHeader, Header: "id"}
 
 // requestFor returns a request with an encoded batch for partition 0.
 func requestFor(batch []byte) *kmsg.ProduceRequest {
@@ -146,33 +146,33 @@ func TestWrongRulesAreNamed(t *testing.T) {
 		}
 		return all
 	}
-	with := func(change func(*keyed.Rule)) keyed.Rule {
+	with := func(change func(*idtable.Rule)) idtable.Rule {
 		rule := byID
 		change(&rule)
 		return rule
 	}
-	byJSON := keyed.Rule{Parts: "json:a.id"}
+	byJSON := idtable.Rule{Parts: "json:a.id"}
 	tombstones := make([]kmsg.Record, 20)
 	for i := range tombstones {
 		tombstones[i].Key = []byte{byte(i)}
 	}
 	for name, c := range map[string]struct {
-		rule  keyed.Rule
+		rule  idtable.Rule
 		batch []byte
 		want  []string // parts of the only notice; nil if there is none
 	}{
 		"no header":           {byID, plain(words("v%d", 10)), []string{"most messages", "not protect", "header:id is missing (rule: " + Topic + " header:id)", "match exactly"}},
 		"no field":            {byJSON, plain(words(`{"id":%d}`, 10)), []string{"most messages", "json:a.id is missing", "check kafka"}},
 		"no JSON":             {byJSON, plain(words("v%d", 10)), []string{"most messages", "not in that format", "send values in the format"}},
-		"no ids, observed":    {with(func(r *keyed.Rule) { r.Observe = true }), plain(words("v%d", 10)), []string{"most messages", "not protect"}},
-		"no ids, rejected":    {with(func(r *keyed.Rule) { r.RejectMissing = true }), plain(words("v%d", 10)), []string{"most messages", "rejects them", "header:id is missing"}},
+		"no ids, observed":    {with(func(r *idtable.Rule) { r.Observe = true }), plain(words("v%d", 10)), []string{"most messages", "not protect"}},
+		"no ids, rejected":    {with(func(r *idtable.Rule) { r.RejectMissing = true }), plain(words("v%d", 10)), []string{"most messages", "rejects them", "header:id is missing"}},
 		"a few without":       {byJSON, plain(words(`{"a":{"id":%d}}`, 200) + words(`{"a":{"id":null},"n":%d}`, 15)), []string{"messages that have no id", "json:a.id is null or empty"}},
 		"tombstones":          {byJSON, batches.Of(batches.Plain(), tombstones...), nil},
 		"repeats":             {byID, plain(strings.Repeat("1=a ", 50)), nil},
 		"a few conflicts":     {byID, plain(words("%d=a", 2000) + words("%d=b", 15)), nil},
 		"conflicts":           {byID, plain(words("1=%d", 11)), []string{"are skipped", "only have a new time or schema, name the other fields with compare=", "conflict=reject", "docs/skipped.md", Topic + " header:id"}},
-		"conflicts, observed": {with(func(r *keyed.Rule) { r.Observe = true }), plain(words("1=%d", 11)), []string{"enforce would not store"}},
-		"conflicts, rejected": {with(func(r *keyed.Rule) { r.RejectConflicts = true }), plain(words("1=%d", 11)), []string{"are rejected", "remove conflict=reject"}},
+		"conflicts, observed": {with(func(r *idtable.Rule) { r.Observe = true }), plain(words("1=%d", 11)), []string{"enforce would not store"}},
+		"conflicts, rejected": {with(func(r *idtable.Rule) { r.RejectConflicts = true }), plain(words("1=%d", 11)), []string{"are rejected", "remove conflict=reject"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

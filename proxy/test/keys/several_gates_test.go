@@ -10,7 +10,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tier"
@@ -121,7 +121,7 @@ func TestPrecautionHoldsOnlyWhileIDsAreMissing(t *testing.T) {
 
 func testPrecautionAfterEvents(t *testing.T, prepare func(*testing.T, *redis.Server) *Rig) {
 	t.Parallel()
-	rule := func(change func(*keyed.Rule)) func(*proxy.Config) {
+	rule := func(change func(*idtable.Rule)) func(*proxy.Config) {
 		return func(c *proxy.Config) { change(&c.Keys.Rules[0]) }
 	}
 	forwarding := func(c *proxy.Config) { c.Keys.Forward = true }
@@ -146,10 +146,10 @@ func testPrecautionAfterEvents(t *testing.T, prepare func(*testing.T, *redis.Ser
 			s.Do(t, "eval", "return redis.call('DEL', unpack("+heartbeats+"))", 0)
 		}},
 		"an Oncegate that observes": {true, func(t *testing.T, r *Rig, s *redis.Server) {
-			write(t, beside(t, r, Sharing(t, s), rule(func(r *keyed.Rule) { r.Observe = true })), "k=1#1")
+			write(t, beside(t, r, Sharing(t, s), rule(func(r *idtable.Rule) { r.Observe = true })), "k=1#1")
 		}},
 		"another identity": {true, func(t *testing.T, r *Rig, s *redis.Server) {
-			write(t, beside(t, r, Sharing(t, s), rule(func(r *keyed.Rule) { r.By, r.Parts = records.ByParts, "timestamp+header:id" })), "k=1#1")
+			write(t, beside(t, r, Sharing(t, s), rule(func(r *idtable.Rule) { r.By, r.Parts = records.ByParts, "timestamp+header:id" })), "k=1#1")
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -175,8 +175,8 @@ func TestJobRunsAgain(t *testing.T) {
 			policy, precaution, last string
 			counted                  uint64
 		}{
-			{"delete", keyed.PrecautionOn, "2", 0}, {"compact", keyed.PrecautionOn, "2", 0},
-			{"delete", "", "1", 0}, {"compact", keyed.PrecautionOff, "1", 1},
+			{"delete", idtable.PrecautionOn, "2", 0}, {"compact", idtable.PrecautionOn, "2", 0},
+			{"delete", "", "1", 0}, {"compact", idtable.PrecautionOff, "1", 1},
 		} {
 			for _, code := range []int16{19, InDoubt} {
 				r := newTopicRig(t, c.policy, func(cfg *proxy.Config) { store(cfg); withPrecaution(c.precaution)(cfg) })

@@ -9,7 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -19,7 +19,7 @@ import (
 func behind(t *testing.T, way *redis.Limited) func(*proxy.Config) {
 	return func(c *proxy.Config) {
 		ByHeader(c)
-		store, err := keystore.Open(keystore.Config{Addresses: []string{way.Addr}, Window: c.Keys.Window, Bytes: 16 << 20, Log: zap.NewNop()})
+		store, err := redisstore.Open(redisstore.Config{Addresses: []string{way.Addr}, Window: c.Keys.Window, Bytes: 16 << 20, Log: zap.NewNop()})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/tap"
 )
@@ -98,12 +98,12 @@ func TestExceptedTopicBesideAProtectedOne(t *testing.T) {
 			9, 0, func(c *proxy.Config) { c.RaiseAcks0, c.StampExcept = true, "*" }, "orders acks=0 stamped=false payments acks=0 stamped=false",
 			append(isExcepted, protected+": "+notice.TopicIsExcepted.Text),
 		},
-		"a rule observes": {9, 1, Ruled(keyed.Rule{By: records.ByContent, Observe: true}), "orders acks=1 stamped=false payments acks=-1 stamped=true", isExcepted},
+		"a rule observes": {9, 1, Ruled(idtable.Rule{By: records.ByContent, Observe: true}), "orders acks=1 stamped=false payments acks=-1 stamped=true", isExcepted},
 		"a rule is enforced": {
 			9, 1, ByContent, "orders acks=-1 stamped=true payments acks=-1 stamped=true", []string{Topic + ": " + notice.RuleStampsExcepted.Text},
 		},
 		"a rule is enforced on the other": {
-			9, 1, Ruled(keyed.Rule{Topics: protected, By: records.ByContent}), "orders acks=1 stamped=false payments acks=-1 stamped=true", isExcepted,
+			9, 1, Ruled(idtable.Rule{Topics: protected, By: records.ByContent}), "orders acks=1 stamped=false payments acks=-1 stamped=true", isExcepted,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -144,7 +144,7 @@ func TestExceptedTopicHasItsOwnRow(t *testing.T) {
 func TestRuleObservesAnExceptedTopic(t *testing.T) {
 	t.Parallel()
 	broker := brokerWithBoth(t)
-	r := NewRigBefore(t, broker, broker.ListenAddrs(), except, Ruled(keyed.Rule{By: records.ByContent, Observe: true}))
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), except, Ruled(idtable.Rule{By: records.ByContent, Observe: true}))
 	client := r.Dial(t)
 	client.Produce(toBoth(1, "ab"))
 	client.Produce(toBoth(1, "a"))

@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/conn/listen"
 	"github.com/oncegate/oncegate/proxy/internal/conn/relay"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
 )
@@ -30,7 +30,7 @@ type Parts struct {
 	Listeners      *listen.Listeners
 	Memory         *budget.Budget
 	Receipts       *receipts.Table
-	Keys           *keyed.Keys
+	Keys           *idtable.Keys
 	Ends           *peer.Watch
 	ConnGeneration *atomic.Uint64
 	Handshakes     *atomic.Int64
@@ -49,7 +49,7 @@ func PartsOf(p *proxy.Proxy) Parts {
 		Listeners:      *field[*listen.Listeners](p, "listeners"),
 		Memory:         *field[*budget.Budget](p, "budget"),
 		Receipts:       *field[*receipts.Table](p, "receipts"),
-		Keys:           *field[*keyed.Keys](p, "keys"),
+		Keys:           *field[*idtable.Keys](p, "keys"),
 		Ends:           *field[*peer.Watch](p, "ends"),
 		ConnGeneration: field[atomic.Uint64](p, "connGeneration"),
 		Handshakes:     field[atomic.Int64](p, "handshakes"),

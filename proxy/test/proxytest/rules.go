@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -52,7 +52,7 @@ func InBothStores(t *testing.T, test func(t *testing.T, store func(*proxy.Config
 func Sharing(t *testing.T, server *redis.Server) func(*proxy.Config) {
 	return func(c *proxy.Config) {
 		ByHeader(c)
-		store, err := keystore.Open(keystore.Config{
+		store, err := redisstore.Open(redisstore.Config{
 			Addresses: []string{server.Addr}, MSETEX: redis.Chosen().HasMSETEX(),
 			Window: c.Keys.Window, Bytes: c.Keys.Bytes, Log: zap.NewNop(), Timeout: wait.Limit,
 		})

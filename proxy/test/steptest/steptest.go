@@ -17,8 +17,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/clock"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/internal/retries/connections"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
-	"github.com/oncegate/oncegate/proxy/internal/retries/writers"
 	"github.com/oncegate/oncegate/proxy/internal/track/windows"
 	"github.com/oncegate/oncegate/proxy/stats"
 	"github.com/oncegate/oncegate/upstream"
@@ -37,7 +37,7 @@ type World struct {
 	*step.Common
 	Windows  *windows.Table
 	Receipts *receipts.Table
-	Writers  writers.Table
+	Writers  connections.Table
 	Ends     *peer.Watch
 	// TopicID is the id that the broker returns. Change it to create the topic again.
 	TopicID [16]byte

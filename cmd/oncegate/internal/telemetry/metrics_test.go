@@ -16,7 +16,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/store/journal"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/kit/audited"
@@ -307,7 +307,7 @@ func TestEveryMetricMoves(t *testing.T) {
 			c.Keys = keyed.Config{Rules: []keyed.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1000}
 		}},
 		{"with a shared store", func(r *rig) { losesKeys(r, store) }, func(c *proxy.Config) {
-			shared, err := keystore.Open(keystore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
+			shared, err := redisstore.Open(redisstore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
 			if err != nil {
 				t.Fatal(err)
 			}

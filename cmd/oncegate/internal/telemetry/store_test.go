@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/internal/store/keystore"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/keyed"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -23,7 +23,7 @@ func newPageWithStore(t *testing.T, store *redis.Server) *rig {
 
 func withStore(t *testing.T, store *redis.Server) func(*proxy.Config) {
 	return func(c *proxy.Config) {
-		shared, err := keystore.Open(keystore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
+		shared, err := redisstore.Open(redisstore.Config{Addresses: []string{store.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
 		if err != nil {
 			t.Fatal(err)
 		}

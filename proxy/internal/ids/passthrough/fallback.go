@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/kafka/resolver"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
@@ -41,7 +41,7 @@ const claimTimeout = time.Second
 
 // Run closes the slot of a batch's verdict, waits for it, abandons it, or lets the next turn fence it. The batch must not
 // have written into the slot. Afterwards the batch needs a new verdict.
-func (f *Fallback) Run(ctx context.Context, l *Login, kb *keyed.Batch, why resolver.Why) error {
+func (f *Fallback) Run(ctx context.Context, l *Login, kb *idtable.Batch, why resolver.Why) error {
 	closed, err := l.close(ctx, kb)
 	if closed || err != nil {
 		return err
@@ -60,13 +60,13 @@ func (f *Fallback) Run(ctx context.Context, l *Login, kb *keyed.Batch, why resol
 }
 
 // MustFence reports whether the slot of a batch's verdict has to be fenced, and then abandoned.
-func (f *Fallback) MustFence(kb *keyed.Batch) bool {
+func (f *Fallback) MustFence(kb *idtable.Batch) bool {
 	return !kb.Verdict.Sure && kb.Verdict.Claim.Slot == f.toFence
 }
 
 // CloseUnused closes the slot of a batch's verdict if the batch has claimed that slot, and has freed other ids
 // since. The slot's records come after those with the freed ids, so they must not be stored first.
-func (l *Login) CloseUnused(ctx context.Context, kb *keyed.Batch) (closed bool, err error) {
+func (l *Login) CloseUnused(ctx context.Context, kb *idtable.Batch) (closed bool, err error) {
 	if !kb.SlotUnreadable || !slices.Contains(kb.UnusedSlots, kb.Verdict.Claim.Slot) {
 		return false, nil
 	}
@@ -91,7 +91,7 @@ func (f *Fallback) wait(ctx context.Context, claimed time.Time) bool {
 }
 
 // close closes the verdict's slot and frees its ids, if the shared store knows of no writer there.
-func (l *Login) close(ctx context.Context, kb *keyed.Batch) (closed bool, err error) {
+func (l *Login) close(ctx context.Context, kb *idtable.Batch) (closed bool, err error) {
 	ownsSlot := kb.UseSlot(kb.Verdict.Claim.Slot)
 	if ownsSlot {
 		l.store.Refused(kb)
@@ -105,7 +105,7 @@ func (l *Login) close(ctx context.Context, kb *keyed.Batch) (closed bool, err er
 }
 
 // Abandon lets the records of a batch's verdict be stored again, and gives a notice that says why.
-func (f *Fallback) Abandon(l *Login, kb *keyed.Batch, why resolver.Why) {
+func (f *Fallback) Abandon(l *Login, kb *idtable.Batch, why resolver.Why) {
 	kb.SlotUnreadable = true
 	n := l.store.Abandon(kb)
 	l.keys.NoteUnresolved(kb, kb.Raw)

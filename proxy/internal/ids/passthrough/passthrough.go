@@ -13,7 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/produceerr"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
@@ -22,8 +22,8 @@ import (
 // Login knows what the login of one connection can do. Unless a method says otherwise, only the goroutine that reads
 // the requests may call it.
 type Login struct {
-	keys   *keyed.Keys
-	store  keyed.KeyStore
+	keys   *idtable.Keys
+	store  idtable.KeyStore
 	client *step.Client
 	view   *step.View
 	ask    *ask.Broker
@@ -33,7 +33,7 @@ type Login struct {
 }
 
 // Init prepares l for a client, whose requests are read into view.
-func (l *Login) Init(k *keyed.Keys, client *step.Client, view *step.View, broker *ask.Broker) {
+func (l *Login) Init(k *idtable.Keys, client *step.Client, view *step.View, broker *ask.Broker) {
 	l.keys = k
 	l.client = client
 	l.view = view

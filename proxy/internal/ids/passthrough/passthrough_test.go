@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -71,7 +71,7 @@ func TestClientGetsTheBrokersErrorCode(t *testing.T) {
 
 // The same holds if Oncegate's own user lacks that right.
 func TestJoiningNeedsReadForOncegatesUser(t *testing.T) {
-	k, err := keyed.New(keyed.Config{Rules: []keyed.Rule{}, Window: time.Hour, Bytes: 1 << 20})
+	k, err := idtable.New(idtable.Config{Rules: []idtable.Rule{}, Window: time.Hour, Bytes: 1 << 20})
 	Expect(t, "error", err, nil)
 	for rights, want := range map[int32]bool{readWrite: true, writeOnly: false} {
 		l := logIn(t, rights, Sequenced(7, 0, "a"))

@@ -3,7 +3,7 @@ package step
 import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/internal/ids/keyed"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
 	"github.com/oncegate/oncegate/proxy/internal/track/windows"
 )
@@ -26,10 +26,10 @@ type Batch struct {
 	Response         wire.PartitionResponse
 	Tracked          windows.Batch // set if the client has sent it with a sequence number
 	// Rule is set if the batch goes to the writer's filter. WasStamped says that its producer's last batch did, too.
-	Rule       *keyed.Rule
+	Rule       *idtable.Rule
 	WasStamped bool
 	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.
-	NoIDs *keyed.Rule
+	NoIDs *idtable.Rule
 }
 
 // ReplaceResponse replaces the broker's response for b with one that has this code.
@@ -73,7 +73,7 @@ const RaisedTimeout = 30_000
 // Stamp is what is known of a batch that goes to the writer.
 type Stamp struct {
 	receipts.Batch
-	Keyed    *keyed.Batch      // its ids, if it has a Rule
+	Keyed    *idtable.Batch    // its ids, if it has a Rule
 	Location receipts.Location // set once the writer has stamped the batch
 	InSlot   bool              // it has gone into a slot in which ids are pending
 

@@ -8,7 +8,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
-	"github.com/oncegate/oncegate/proxy/internal/retries/writers"
+	"github.com/oncegate/oncegate/proxy/internal/retries/connections"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
 )
 
@@ -172,7 +172,7 @@ func (s *Step) registerWrite(p *step.Request) (newest, alone bool) {
 // soleWriter is a partition that a client writes to over one connection only. That stays true until
 // Writer.Joined changes. Remembering it avoids a lock that all connections of the client share.
 type soleWriter struct {
-	writer *writers.Writer
+	writer *connections.Writer
 	to     topics.Partition
 	joined uint64 // read before Writer.Begins, so that no change is missed
 }

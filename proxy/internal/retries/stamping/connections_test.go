@@ -9,15 +9,15 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/proxy/internal/produce/clock"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/retries/writers"
+	"github.com/oncegate/oncegate/proxy/internal/retries/connections"
 )
 
 // A connection that was alone must notice a newer one, even if its partition was forgotten meanwhile.
 func TestSoloEnds(t *testing.T) {
 	t.Parallel()
-	for name, others := range map[string]int32{"remembered": 0, "forgotten": writers.MaxPartitions} {
+	for name, others := range map[string]int32{"remembered": 0, "forgotten": connections.MaxPartitions} {
 		t.Run(name, func(t *testing.T) {
-			cfg, w := &Config{Common: new(step.Common)}, new(writers.Table).Joins("a")
+			cfg, w := &Config{Common: new(step.Common)}, new(connections.Table).Joins("a")
 			connect := func(link dedup.Link) *Step {
 				s := &Step{cfg: cfg, client: &step.Client{Link: link}, identity: w}
 				cfg.Clients.Add(s.client)
@@ -58,7 +58,7 @@ func (c *checkedConn) CheckForDisconnect(int64, bool) { c.checks++ }
 func TestPartitionsShareTheChecks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		cfg, w := &Config{Common: &step.Common{Clock: clock.New()}}, new(writers.Table).Joins("a")
+		cfg, w := &Config{Common: &step.Common{Clock: clock.New()}}, new(connections.Table).Joins("a")
 		wide := &step.Request{Stamps: make([]step.Stamp, 64)}
 		for i := range wide.Stamps {
 			wide.Stamps[i].Place = stamp.Place{Client: "a", Partition: int32(i)}

@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/writer"
 )
 
-// On a topic with a rule, package keying gets the records that remain after LeaveOutRetries, and chooses their
+// On a topic with a rule, package idfilter gets the records that remain after LeaveOutRetries, and chooses their
 // slot. If one of the values has no id, only a receipt can recognise its retry. So such a batch can become an
 // open copy, too.
 //
@@ -19,7 +19,7 @@ import (
 // batch in it. So the copy gets the state Taken: its retry reads the slot, and never writes into it. Its note
 // in the journal tells the next process the same.
 
-// InSlot implements keying.Receipts.
+// InSlot implements idfilter.Receipts.
 func (s *Step) InSlot(part *writer.Part, written []byte) {
 	var digests []stamp.Record
 	if written != nil {
@@ -50,7 +50,7 @@ func (s *Step) InSlot(part *writer.Part, written []byte) {
 	}
 }
 
-// OutOfSlot implements keying.Receipts.
+// OutOfSlot implements idfilter.Receipts.
 func (s *Step) OutOfSlot(part *writer.Part) {
 	st := &part.Request.Stamps[part.Index]
 	s.conn.Lock()
@@ -61,7 +61,7 @@ func (s *Step) OutOfSlot(part *writer.Part) {
 	}
 }
 
-// FollowRules undoes the decisions on the batches of p that package keying has refused, or has not taken after all.
+// FollowRules undoes the decisions on the batches of p that package idfilter has refused, or has not taken after all.
 func (s *Step) FollowRules(p *step.Request) {
 	for i := range p.Stamps {
 		b, st := &p.Batches[i], &p.Stamps[i]

@@ -117,7 +117,7 @@ func (s *Step) noteLeft(part *writer.Part) {
 	}
 }
 
-// FinishedBefore implements keying.Receipts.
+// FinishedBefore implements idfilter.Receipts.
 func (s *Step) FinishedBefore(part *writer.Part) []bool {
 	at := part.Request.Stamps[part.Index].Place
 	if s.cfg.Left.isEmpty() || !s.cfg.Left.hasPlace(at) {

@@ -24,8 +24,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+	"github.com/oncegate/oncegate/proxy/internal/retries/connections"
 	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
-	"github.com/oncegate/oncegate/proxy/internal/retries/writers"
 	"github.com/oncegate/oncegate/proxy/internal/writer"
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
@@ -38,7 +38,7 @@ type Config struct {
 	Except     match.Topics // and for these topics; see excepted.go
 	Receipts   *receipts.Table
 	Journal    *journal.Journal // nil for none
-	Writers    *writers.Table
+	Writers    *connections.Table
 	Ends       *peer.Watch
 	Doubts     *Doubts
 	Left       *Left
@@ -60,9 +60,9 @@ type Step struct {
 	taken     []*writer.Writer     // for each batch of the request that is being decided on; nil if Take has not taken it
 	held      map[stamp.Place]bool // where this connection is listed in Config.Doubts; guarded by its lock
 
-	identity   *writers.Writer // the client that the connection belongs to; nil before its first request
-	lastCheck  disconnectCheck // see checkNotOvertaken
-	soleWriter soleWriter      // the last partition for which registerWrite has found no other connection
+	identity   *connections.Writer // the client that the connection belongs to; nil before its first request
+	lastCheck  disconnectCheck     // see checkNotOvertaken
+	soleWriter soleWriter          // the last partition for which registerWrite has found no other connection
 	backlog    notedBacklog
 	askedAhead bool // AskAhead was called for all batches of this request
 

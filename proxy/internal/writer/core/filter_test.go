@@ -45,7 +45,7 @@ func (w *world) hold() {
 	}
 }
 
-// release gives each part its outcome, as package keying does.
+// release gives each part its outcome, as package idfilter does.
 func (w *world) release() {
 	f := w.filter
 	r, limit := f.result.Response, 0

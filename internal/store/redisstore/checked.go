@@ -1,0 +1,274 @@
+package redisstore
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/oncegate/oncegate/internal/sorting"
+)
+
+// For each topic, the store keeps the time since which all its ids were checked. The first Oncegate that enforces the rule sets
+// it, and one that writes unchecked deletes it. So the start of an Oncegate changes nothing. Each reads it once a second
+// while the precaution of its batches depends on it.
+//
+// Its name is "oncegate:checked:TOPIC", and its value is text: "SINCE IDENTITY WINDOW", with times in milliseconds. Earlier
+// releases ignore it. Another layout gets another name.
+//
+// A topic that was empty at its first batch lacks no id, however recent that time is. "oncegate:empty:TOPIC" says so. Its
+// value is "SINCE WHOLE": the topic's time and that of sinceName, as they were then. It is void once either has changed.
+
+// Enforced is a topic, and the rule that is enforced for it.
+type Enforced struct {
+	Topic    [16]byte
+	Identity uint64 // a digest; under another identity, the topic's ids are others
+	Window   time.Duration
+}
+
+func nameOfChecked(topic [16]byte) string { return fmt.Sprintf("%schecked:%x", prefix, topic) }
+
+func nameOfEmpty(topic [16]byte) string { return fmt.Sprintf("%sempty:%x", prefix, topic) }
+
+// renewChecked returns the time, which begins anew under another identity. A shorter window has forgotten the older ids. Its
+// arguments are the current time, the identity, the window, and how long the entry is kept.
+const renewChecked = `local since, identity, window = string.match(redis.call('GET', KEYS[1]) or '', '^(%d+) (%S+) (%d+)$')
+if identity ~= ARGV[2] then since = ARGV[1]
+elseif tonumber(window) < tonumber(ARGV[3]) then
+since = string.format('%.0f', math.max(tonumber(since), tonumber(ARGV[1]) - tonumber(window)))
+end
+redis.call('SET', KEYS[1], since .. ' ' .. ARGV[2] .. ' ' .. ARGV[3], 'PX', ARGV[4])
+return since`
+
+const (
+	checkedTTL  = 90 * 24 * time.Hour // beyond the window; then the topic is probably gone
+	checkedIdle = 10 * time.Minute    // after so long without a batch, a topic's time is no longer polled
+)
+
+// checkedTopics is what this process knows of these times.
+type checkedTopics struct {
+	mu        sync.Mutex
+	known     map[Enforced]*checkedTopic
+	unchecked map[[16]byte]bool // the topics whose entries are still to be deleted
+}
+
+type checkedTopic struct {
+	since    int64
+	used     time.Time // by the precaution; zero unless the time is polled
+	readAt   time.Time
+	entry    string // as it was then
+	whole    int64  // the time of sinceName then
+	times    string // what the entry of an empty topic must hold
+	wasEmpty bool   // it holds that
+}
+
+// CheckedSince returns the time since which the store has all ids of a topic, in milliseconds. It is the current time if that
+// is not known. The first call for a topic waits for the store. From then on the time is polled, so that batches need not wait.
+func (s *backend) CheckedSince(ctx context.Context, e Enforced) int64 {
+	c := &s.checked
+	isPolled := !c.get(e).used.IsZero()
+	if !isPolled && (s.down.Load() != nil || s.readChecked(ctx, []Enforced{e}) != nil) {
+		return time.Now().UnixMilli()
+	}
+	c.mu.Lock()
+	if t := c.known[e]; t != nil {
+		t.used = time.Now()
+	}
+	c.mu.Unlock()
+	return s.lastChecked(e)
+}
+
+// ReadChecked is CheckedSince for a caller that can wait. It starts no polling, and takes one command if nothing has changed.
+//
+//go:noinline
+func ReadChecked(ctx context.Context, store *Store, e Enforced) int64 {
+	s := store.hidden.(*backend)
+	if s.down.Load() == nil && !s.isCheckedCurrent(ctx, e) && s.readChecked(ctx, []Enforced{e}) != nil {
+		return time.Now().UnixMilli()
+	}
+	return s.lastChecked(e)
+}
+
+// isCheckedCurrent reports whether a topic's time is as it was last read, and needs no renewal.
+func (s *backend) isCheckedCurrent(ctx context.Context, e Enforced) bool {
+	t := s.checked.get(e)
+	if time.Since(t.readAt) > checkedIdle || t.whole != s.since.Load() {
+		return false
+	}
+	values, err := s.execAll(ctx, s.client(), [][]any{{"get", nameOfChecked(e.Topic)}})
+	return err == nil && values[0] == t.entry
+}
+
+// get returns a copy of what is known of a topic.
+func (c *checkedTopics) get(e Enforced) checkedTopic {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if t := c.known[e]; t != nil {
+		return *t
+	}
+	return checkedTopic{}
+}
+
+// lastChecked returns a topic's time as it was last read.
+func (s *backend) lastChecked(e Enforced) int64 {
+	c := &s.checked
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	t := c.known[e]
+	if t == nil || c.unchecked[e.Topic] || s.lost.Load() {
+		return time.Now().UnixMilli()
+	}
+	if t.wasEmpty {
+		return 0
+	}
+	return t.since
+}
+
+// PeekChecked is CheckedSince for a topic that this process has not written to. It always asks the store, and changes nothing.
+//
+//go:noinline
+func PeekChecked(ctx context.Context, store *Store, e Enforced) int64 {
+	s, now := store.hidden.(*backend), time.Now().UnixMilli()
+	if s.down.Load() != nil {
+		return now
+	}
+	values, err := s.execAll(ctx, s.client(), [][]any{{"get", nameOfChecked(e.Topic)}})
+	var since, window int64
+	var identity uint64
+	if err == nil {
+		_, err = fmt.Sscan(values[0], &since, &identity, &window)
+	}
+	if err != nil || identity != e.Identity {
+		return now
+	}
+	if window < s.window(e.Window).Milliseconds() {
+		return max(since, now-window)
+	}
+	return since
+}
+
+// NoteIfEmpty records that a topic lacks no id, if isEmpty says that it has no records. It waits for the store. If that fails,
+// the topic counts as one that may lack ids.
+func (s *backend) NoteIfEmpty(ctx context.Context, e Enforced, isEmpty func() bool) {
+	// The times are read first, so that a loss during isEmpty changes them.
+	if s.CheckedSince(ctx, e) == 0 {
+		return
+	}
+	c := &s.checked
+	c.mu.Lock()
+	times := ""
+	if t := c.known[e]; t != nil && !c.unchecked[e.Topic] {
+		times = t.times
+	}
+	c.mu.Unlock()
+	if times == "" {
+		return
+	}
+	if isEmpty() {
+		_ = s.send(ctx, nil, func(pipe redis.Pipeliner) { pipe.Set(ctx, nameOfEmpty(e.Topic), times, s.window(e.Window)+checkedTTL) })
+	}
+	// If the topic is not empty, another Oncegate may have found it empty a moment ago, and written since.
+	_ = s.readChecked(ctx, []Enforced{e})
+}
+
+// NoteUnchecked records that records are written to a topic without a check of their ids.
+func (s *backend) NoteUnchecked(topic [16]byte) {
+	c := &s.checked
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unchecked == nil {
+		c.unchecked = make(map[[16]byte]bool)
+	}
+	c.unchecked[topic] = true
+}
+
+// syncChecked deletes the entries of the topics that have got unchecked records, and reads those that are in use.
+func (s *backend) syncChecked(ctx context.Context) error {
+	c := &s.checked
+	c.mu.Lock()
+	var inUse []Enforced
+	for e, t := range c.known {
+		switch {
+		case time.Since(t.used) <= checkedIdle:
+			inUse = append(inUse, e)
+		case time.Since(t.readAt) > 2*checkedIdle: // ReadChecked would have renewed it
+			delete(c.known, e)
+		default:
+			t.used = time.Time{}
+		}
+	}
+	sorting.Sort(inUse, func(a, b Enforced) int { return bytes.Compare(a.Topic[:], b.Topic[:]) })
+	unchecked := sorting.Sorted(maps.Keys(c.unchecked), func(a, b [16]byte) int { return bytes.Compare(a[:], b[:]) })
+	for e, t := range c.known {
+		if c.unchecked[e.Topic] {
+			t.since, t.wasEmpty = time.Now().UnixMilli(), false
+		}
+	}
+	clear(c.unchecked)
+	c.mu.Unlock()
+	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
+		for _, topic := range unchecked {
+			pipe.Del(ctx, nameOfEmpty(topic))
+			pipe.Del(ctx, nameOfChecked(topic))
+		}
+	})
+	if err != nil {
+		for _, topic := range unchecked {
+			s.NoteUnchecked(topic)
+		}
+		return err
+	}
+	return s.readChecked(ctx, inUse)
+}
+
+// readChecked reads the times of some topics, and sets those that are missing.
+func (s *backend) readChecked(ctx context.Context, all []Enforced) error {
+	if len(all) == 0 {
+		return nil
+	}
+	now, responses := time.Now(), make([]*redis.Cmd, len(all))
+	empty := make([]*redis.StringCmd, len(all))
+	whole := redis.NewStringCmd(ctx, "get", sinceName)
+	err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
+		pipe.Process(ctx, whole)
+		for i, e := range all {
+			window := s.window(e.Window)
+			responses[i] = pipe.Eval(ctx, renewChecked, []string{nameOfChecked(e.Topic)}, now.UnixMilli(), e.Identity, milliseconds(window), milliseconds(window+checkedTTL))
+			empty[i] = pipe.Get(ctx, nameOfEmpty(e.Topic))
+		}
+	})
+	if err != nil {
+		return err
+	}
+	timeIn := func(text string) int64 {
+		if at, err := strconv.ParseInt(text, 10, 64); err == nil {
+			return at
+		}
+		return now.UnixMilli()
+	}
+	c := &s.checked
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.known == nil {
+		c.known = make(map[Enforced]*checkedTopic)
+	}
+	for i, e := range all {
+		if c.known[e] == nil {
+			c.known[e] = new(checkedTopic)
+		}
+		text, _ := responses[i].Text()
+		t, since := c.known[e], max(timeIn(text), timeIn(whole.Val()))
+		t.readAt, t.whole = now, timeIn(whole.Val())
+		t.entry = fmt.Sprintf("%v %v %v", timeIn(text), e.Identity, milliseconds(s.window(e.Window)))
+		t.times = fmt.Sprint(timeIn(text), timeIn(whole.Val()))
+		// If this process knows of a later time, the store has gone back to an older state.
+		t.wasEmpty = empty[i].Val() == t.times && since >= t.since
+		t.since = max(t.since, since)
+	}
+	return nil
+}

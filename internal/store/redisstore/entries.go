@@ -1,0 +1,66 @@
+package redisstore
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+)
+
+// This file reads the entries of ids, and changes nothing.
+
+// readEntries returns the value of each name, or "" for one that is not set.
+func (s *backend) readEntries(ctx context.Context, to pipeliner, names []string) ([]string, error) {
+	entries := make([]string, 0, len(names))
+	_, isCluster := s.client().(*redis.ClusterClient) // it refuses a command with several hash slots
+	if generation := s.generation.Load(); !isCluster && len(names) > 1 && s.refusesMGET.Load() != generation+1 {
+		cmds, err := s.exec(ctx, to, func(pipe redis.Pipeliner) {
+			for some := range slices.Chunk(names, maxGroup) {
+				pipe.Process(ctx, &group{Cmder: redis.NewStringSliceCmd(ctx, withNames("mget", some)...), ids: len(some)})
+			}
+		})
+		for _, cmd := range cmds {
+			entries = append(entries, cmd.(*group).Cmder.(*redis.StringSliceCmd).Val()...)
+		}
+		if len(entries) == len(names) || ctx.Err() != nil {
+			return entries, cmp.Or(err, ctx.Err())
+		}
+		s.refusesMGET.Store(generation + 1) // also if it hangs up. If that was an outage, the generation ends
+		if err != nil && !isReply(err) {
+			return nil, err
+		}
+		entries = entries[:0]
+	}
+	cmds, err := s.exec(ctx, to, func(pipe redis.Pipeliner) {
+		for _, name := range names {
+			pipe.Get(ctx, name)
+		}
+	})
+	for _, cmd := range cmds {
+		entries = append(entries, cmd.(*redis.StringCmd).Val())
+	}
+	return entries, err
+}
+
+// LookUp returns what a store holds for some ids, or nil for each that it lacks. It changes nothing.
+//
+//go:noinline
+func LookUp(ctx context.Context, store *Store, ids []refill.ID) ([]*keys.Held, error) {
+	s := store.hidden.(*backend)
+	var gets [][]any
+	for _, id := range ids {
+		gets = append(gets, []any{"get", nameOf(id.Key)})
+	}
+	values, err := s.execAll(ctx, s.client(), gets)
+	all := make([]*keys.Held, len(values))
+	for i, value := range values {
+		if held, err := parse(value, [16]byte{}); err == nil {
+			all[i] = &held
+		}
+	}
+	return all, err
+}

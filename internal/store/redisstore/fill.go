@@ -1,0 +1,211 @@
+package redisstore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/oncegate/oncegate/internal/ids/filling"
+	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+	"github.com/oncegate/oncegate/internal/ids/sizing"
+)
+
+// This file adds the ids that were read from a topic. A cluster refuses a script with several Redis keys. So a bookmark is moved
+// by compare-and-set, after all its ids have succeeded on the same unbroken connection.
+
+// share is the part of a chunk that belongs to one master.
+type share struct {
+	ids     []*refill.ID
+	marks   update
+	hasLeft bool // see refill.Change.IsLeft
+
+	isLikelyKnown bool // the store should have its ids already
+}
+
+func (x *index) Add(ctx context.Context, c *refill.Chunk) error {
+	defer x.keepLead(ctx)()
+	masters, err := x.masters(ctx)
+	if err != nil {
+		return err
+	}
+	checked, err := x.checkedWindow(ctx)
+	if err != nil {
+		return err
+	}
+	shares := make([]share, len(masters))
+	shareOf := func(name string) *share { return &shares[x.masterOf(ctx, masters, name)] }
+	for i := range c.IDs {
+		sh := shareOf(nameOf(c.IDs[i].Key))
+		sh.ids = append(sh.ids, &c.IDs[i])
+	}
+	for _, change := range c.Marks {
+		name := nameOfMark(Partition{x.topic, c.Partition}, change.RecordKey)
+		u := &shareOf(name).marks
+		u.names, u.marks = append(u.names, name), append(u.marks, change)
+	}
+	var adding errgroup.Group
+	for i, m := range masters {
+		adding.Go(func() error { return x.addTo(ctx, m, c, &shares[i], checked) })
+	}
+	return adding.Wait()
+}
+
+// masterOf returns the index of the master that has a name. If that is not known, it returns one that redirects.
+func (s *backend) masterOf(ctx context.Context, masters []master, name string) int {
+	if len(masters) == 1 {
+		return 0
+	}
+	owner, _ := s.client().(*redis.ClusterClient).MasterForKey(ctx, name)
+	return max(0, slices.IndexFunc(masters, func(m master) bool { return m.Client == owner }))
+}
+
+// addTo gives a master its share of a chunk, and moves its bookmark. checked is the result of checkedWindow.
+func (x *index) addTo(ctx context.Context, m master, c *refill.Chunk, sh *share, checked int64) error {
+	conn, name := m.Conn(), x.nameOfBookmark(m, int(c.Partition))
+	defer conn.Close()
+	var was, listed, info *redis.StringCmd
+	_, err := x.exec(ctx, conn, func(pipe redis.Pipeliner) {
+		was, listed, info = pipe.Get(ctx, name), pipe.Get(ctx, x.nameOfRoster(m)), pipe.Info(ctx, "memory")
+	})
+	if err != nil && (was.Err() != nil || !isRefusal(err)) { // not every service tells about its memory
+		return err
+	}
+	mark, memory := parseBookmark(was.Val()), memoryOf(parseInfo(info.Val()))
+	roster, now := parseRoster(listed.Val()), time.Now().UnixMilli()
+	switch {
+	case mark.Offset < c.From:
+		return filling.ErrMoved
+	case mark.Offset >= c.To && c.To > c.From: // only another master has lost these ids
+		return nil
+	case roster.Yields(x.party, now):
+		return filling.ErrYields
+	case !x.terms.HasRoom(memory.Used, memory.Limit, filling.MaxReaders*(len(sh.ids)+len(sh.marks.names)), mark.IsFirstReading(), sizing.NearlyFull):
+		return filling.ErrNoRoom
+	}
+	// Before the entries, in case this process dies; and after them, in case another party has begun meanwhile.
+	if _, err := x.execAll(ctx, conn, x.entering(m, roster, mark, c, sh)); err != nil {
+		return err
+	}
+	author := roster.Author(x.party, checked, now)
+	sh.isLikelyKnown = c.OnlyFollows && c.From >= mark.FirstEnd
+	err = x.addShare(ctx, conn, sh, author, mark.FirstEnd)
+	if isRedirection(err) { // a hash slot is moving. If the master itself was replaced, it will redirect the bookmark, too
+		err = x.addShare(ctx, x.client(), sh, author, mark.FirstEnd)
+	}
+	if err != nil {
+		return err
+	}
+	mark.Offset = max(mark.Offset, c.To)
+	mark.Lack = mark.Lack.After(c, c.From < mark.FirstEnd)
+	move := []any{"eval", x.swapLikeIDs(), 1, name, was.Val(), formatBookmark(mark), x.bookmarkTTL(), ""}
+	found, err := x.execAll(ctx, conn, append(x.entering(m, roster, mark, c, sh), move))
+	if err == nil && found[len(found)-1] != was.Val() {
+		return filling.ErrMoved
+	}
+	return err
+}
+
+// entering returns the command that puts the work on a share on the roster, if one is needed.
+func (x *index) entering(m master, roster refill.Roster, mark refill.Bookmark, c *refill.Chunk, sh *share) [][]any {
+	now := max(time.Now().UnixMilli(), mark.BegunAt()+1) // another clock may have begun it
+	did, isDue := roster.Renewal(x.party, 0, now)
+	if len(sh.ids) > 0 && c.From < mark.FirstEnd {
+		did.Wrote, isDue = now, true
+	}
+	if sh.hasLeft {
+		did.Left, isDue = now, true
+	}
+	if c.LacksSchema {
+		did.Passed, isDue = now, true
+	}
+	if !isDue {
+		return nil
+	}
+	did.Since = 0 // a reader that was slow has not arrived anew
+	return [][]any{x.raising(m, listOf(did))}
+}
+
+// overrule replaces the value ARGV[1]. It also replaces any claim, and sets an id that has been freed meanwhile.
+const overrule = `local was = redis.call('GET', KEYS[1])
+if not was or was == ARGV[1] or string.find(was, '^[PQ]') then redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
+return ''`
+
+// addShare writes marks and ids. Nearly every id is new to the store, or its entry is right.
+func (x *index) addShare(ctx context.Context, to pipeliner, sh *share, author refill.Author, firstEnd int64) (err error) {
+	var text texts
+	text.Grow(len(sh.ids) * nameLen)
+	names, entries := make([]string, len(sh.ids)), make([]string, len(sh.ids))
+	for n, id := range sh.ids {
+		names[n] = text.name(id.Key)
+	}
+	if sh.isLikelyKnown { // reading costs the store a third of a SET that changes nothing
+		if entries, err = x.readEntries(ctx, to, names); err != nil {
+			return err
+		}
+	}
+	now := time.Now().UnixMilli()
+	if err := x.addMissing(ctx, to, sh, names, entries, author.Adds); err != nil {
+		return err
+	}
+	var changes [][]any
+	for n, id := range sh.ids {
+		if entries[n] == "" {
+			id.Copy = refill.FirstCopy
+			sh.hasLeft = sh.hasLeft || author.Adds < author.Window
+			continue
+		}
+		held, err := parse(entries[n], x.topic)
+		if err != nil { // a later release has written it
+			continue
+		}
+		id.Copy = refill.CopyOf(id, &held)
+		change := author.Overrule(id, held, id.Place.Offset < firstEnd)
+		sh.hasLeft = sh.hasLeft || change.IsLeft
+		if change.Until > now {
+			changes = append(changes, []any{"eval", overrule, 1, names[n], entries[n], stored(change.Place), change.Until - now})
+		}
+	}
+	_, err = x.execAll(ctx, to, changes)
+	return err
+}
+
+// addMissing writes a share's marks, and then each id whose entry is "". If the store has one after all, that becomes its entry.
+// A new one lives until the end of this window.
+func (x *index) addMissing(ctx context.Context, to pipeliner, sh *share, names, entries []string, window int64) error {
+	sets, now := newSetList(), time.Now().UnixMilli()
+	defer sets.release()
+	var missing []int
+	_, err := x.exec(ctx, to, func(pipe redis.Pipeliner) {
+		sh.marks.until = time.UnixMilli(now + x.terms.Window)
+		appendMarks(ctx, pipe, &sh.marks)
+		var text texts
+		for n, id := range sh.ids {
+			if entries[n] != "" {
+				continue
+			}
+			missing = append(missing, n)
+			// The options are in capitals, so that a trace shows that this is not a claim.
+			pipe.Process(ctx, sets.set(names[n], text.stored(id.Place), "NX", "GET", "PX", max(1, id.At+window-now)))
+		}
+	})
+	for i, n := range missing {
+		entries[n] = sets.all[i].Val()
+	}
+	return err
+}
+
+// execAll is exec for commands whose answers are text. An entry that is missing is "".
+func (s *backend) execAll(ctx context.Context, to pipeliner, commands [][]any) (answers []string, err error) {
+	cmds, err := s.exec(ctx, to, func(pipe redis.Pipeliner) {
+		for _, args := range commands {
+			pipe.Process(ctx, redis.NewStringCmd(ctx, args...))
+		}
+	})
+	for _, cmd := range cmds {
+		answers = append(answers, cmd.(*redis.StringCmd).Val())
+	}
+	return answers, err
+}

@@ -1,0 +1,80 @@
+package redisstore
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+)
+
+// nameOfSlot returns the name under which the store holds the keys.Writers of a slot, as a decimal
+// number. It is longer than the name of any id.
+// The entry lives as long as a pending id: a day longer than the window.
+func nameOfSlot(slot keys.Slot) string {
+	return fmt.Sprintf("%sslot:%x:%d:%d:%d:%d", prefix, slot.Topic, slot.Partition, slot.ProducerID, slot.Epoch, slot.First)
+}
+
+// swap sets a name to ARGV[2] if it holds ARGV[1]. It returns what the name held. A name that is not
+// set counts as ARGV[4].
+const swap = `local was = redis.call('GET', KEYS[1]) or ARGV[4]
+if was == ARGV[1] then redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
+return was`
+
+// WriterCount is a change of the writers of a slot.
+type WriterCount struct {
+	Slot   keys.Slot
+	Window time.Duration // as in Batch
+	Change func(keys.Writers) keys.Writers
+	Result keys.Writers // set once the change is made
+
+	expected keys.Writers
+}
+
+// CountWriters makes each change in one step. They share their round trips. If it fails, each is made once or not at
+// all.
+func (s *backend) CountWriters(ctx context.Context, counts []*WriterCount) error {
+	if err := s.down.Load(); err != nil && len(counts) > 0 {
+		return *err
+	}
+	return s.swapWriters(ctx, counts)
+}
+
+// swapWriters is CountWriters, also while the store counts as down.
+func (s *backend) swapWriters(ctx context.Context, counts []*WriterCount) error {
+	for _, c := range counts {
+		c.expected = keys.OnlyOwner
+	}
+	for len(counts) > 0 {
+		responses := make([]noRetry, len(counts))
+		err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
+			for n, c := range counts {
+				ttl := s.window(c.Window) + extraPendingTTL
+				responses[n] = noRetry{redis.NewStatusCmd(ctx, "eval", swap, 1, nameOfSlot(c.Slot), int(c.expected), int(c.Change(c.expected)), ttl.Milliseconds(), int(keys.OnlyOwner))}
+				pipe.Process(ctx, responses[n])
+			}
+		})
+		if err != nil {
+			return err
+		}
+		var unchanged []*WriterCount
+		for n, c := range counts {
+			was, err := strconv.ParseInt(responses[n].Val(), 10, 32)
+			switch {
+			case err != nil:
+				s.errors.Add(1)
+				return fmt.Errorf("the shared store holds %q for a slot, which another version of Oncegate may have written", responses[n].Val())
+			case keys.Writers(was) == c.expected:
+				c.Result = c.Change(c.expected)
+			default:
+				c.expected = keys.Writers(was)
+				unchanged = append(unchanged, c)
+			}
+		}
+		counts = unchanged
+	}
+	return nil
+}

@@ -1,0 +1,64 @@
+package idtable
+
+import (
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
+)
+
+// Under a rule, the broker does not see an idempotent client's own sequences. So Oncegate checks their order.
+
+// RecordSequence checks the sequence numbers of a batch against its producer's stored batches, and records that the
+// batch has arrived.
+func (k *Keys) RecordSequence(kb *Batch, now uint32) keys.Standing {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.firstRule[kb.Producer] == nil {
+		k.firstRule[kb.Producer] = kb.Rule
+	}
+	return k.order.Check(kb.Producer, kb.Epoch, kb.BaseSequence, now)
+}
+
+// KnowsProducer reports whether a batch of the producer was recorded.
+func (k *Keys) KnowsProducer(p keys.Producer) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.order.Knows(p)
+}
+
+// TryResume calls keys.Order.Resumes under the lock. It must be called once for each batch that follows a gap.
+func (k *Keys) TryResume(kb *Batch, link uint64) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.order.Resumes(kb.Producer, kb.Epoch, kb.BaseSequence, link)
+}
+
+// FirstRule returns the rule under which a producer began to write to a partition, or nil if that is not known.
+func (k *Keys) FirstRule(p keys.Producer) *Rule {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.firstRule[p]
+}
+
+// ForgetProducer forgets a producer's sequences. Its next batch may have any sequence number.
+func (k *Keys) ForgetProducer(p keys.Producer) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.order.Forget(p)
+	delete(k.firstRule, p)
+}
+
+// NoteClientSuccess records that all records of a batch are stored, and that its client gets a success.
+func (k *Keys) NoteClientSuccess(kb *Batch) {
+	k.storeReplay(kb)
+	if kb.Producer.ID < 0 {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	last := kb.BaseSequence - 1
+	for _, count := range kb.Parts { // a broker would remember each part as a batch
+		last = sequence.Add(last, count)
+		k.order.Stored(kb.Producer, kb.Epoch, last)
+	}
+	k.order.Stored(kb.Producer, kb.Epoch, kb.LastSequence)
+}

@@ -1,0 +1,112 @@
+package idtable
+
+import (
+	"context"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/ids/filling"
+	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// With Config.Rebuild, package filling reads the ids from their topics. This file connects it with the rules and the store.
+
+func (k *Keys) newFiller() *filling.Filler {
+	cfg := filling.Config{Rules: func() filling.Rules { return filledRules{k, k.Rules()} }}
+	if k.Store != nil {
+		cfg.Open = func(t *filling.Topic) filling.Index { return redisstore.IndexOf(k.Store, t) }
+		cfg.Epoch = func() (uint64, bool) { return redisstore.EpochOf(k.Store) }
+	} else {
+		cfg.Open, cfg.OnRead = k.openInMemory, k.noteRead
+	}
+	return filling.New(cfg)
+}
+
+// filledRules implements filling.Rules.
+type filledRules struct {
+	k     *Keys
+	rules *Rules
+}
+
+// Topic includes a rule that observes if the store is shared, so that a large topic is whole before the rule is enforced.
+func (r filledRules) Topic(name string, id [16]byte) *filling.Topic {
+	rule := r.rules.Of(name)
+	if rule == nil || rule.Observe && r.k.Store == nil {
+		return nil
+	}
+	t := r.k.topicOf(rule, name, id)
+	if r.k.Store != nil && !t.FillsSharedStore(t.IDsBy.OnlyKeyOrContent()) {
+		return nil
+	}
+	return t
+}
+
+func (k *Keys) topicOf(rule *Rule, name string, id [16]byte) *filling.Topic {
+	t := &filling.Topic{Name: name, ID: id, Rule: rule.id(), IDsBy: k.Identity(rule, id)}
+	t.IDsBy.Topic, t.IDsBy.Exact = name, rule.RejectConflicts
+	t.Terms = refill.Terms{
+		Identity:   rule.identityDigest(),
+		Window:     k.WindowOf(rule).Milliseconds(),
+		Observes:   rule.Observe,
+		EndsOnTime: rule.EndsOnTime(),
+		Precaution: rule.Precaution == PrecautionOn,
+	}
+	return t
+}
+
+// awaitKafka returns a way to read topics once the cluster has answered. It returns nil if ctx ends, or if Oncegate has no login.
+func awaitKafka(ctx context.Context, cluster *upstream.Cluster, client *kafkalog.LeaderClient) *filling.Kafka {
+	select {
+	case <-cluster.Ready():
+	case <-ctx.Done():
+	}
+	if ctx.Err() != nil || cluster.Guarded() {
+		return nil
+	}
+	return &filling.Kafka{Client: client, Cluster: cluster}
+}
+
+// Fill reads ids from their topics until ctx ends. k may be nil.
+func (k *Keys) Fill(ctx context.Context, cluster *upstream.Cluster, client *kafkalog.LeaderClient, log *zap.Logger) {
+	if k == nil || k.filler == nil {
+		return
+	}
+	k.log = log
+	if k.rebuilding.Load() {
+		log.Info("reading the ids of stored messages from their topics; until that is done, producers get NOT_ENOUGH_REPLICAS for these topics")
+	}
+	if kafka := awaitKafka(ctx, cluster, client); kafka != nil {
+		k.filler.Run(ctx, kafka, log)
+	} else if ctx.Err() == nil { // each client with its own login gets a notice
+		k.filler.Stop()
+		k.rebuilding.Store(false)
+	}
+}
+
+// RebuildFromTopics is Fill until the ids are known that were lost before the start.
+func (k *Keys) RebuildFromTopics(ctx context.Context, cluster *upstream.Cluster, log *zap.Logger) {
+	if k == nil || !k.rebuilding.Load() {
+		return
+	}
+	var client kafkalog.LeaderClient
+	defer client.Close()
+	ctx, k.onRebuilt = context.WithCancel(ctx)
+	defer k.onRebuilt()
+	k.Fill(ctx, cluster, &client, log)
+}
+
+// MustWait reports whether a batch must wait until its topic's ids are read. Otherwise it may be looked up now.
+func (k *Keys) MustWait(kb *Batch) (holds bool) {
+	holds, kb.filledIn = k.filler.Holds(kb.Topic, kb.TopicID)
+	return holds
+}
+
+// IsLookupStale reports whether the store may have lost ids since MustWait. The lookup itself may have been the first command
+// to meet a new master.
+func (k *Keys) IsLookupStale(kb *Batch) bool {
+	holds, epoch := k.filler.Holds(kb.Topic, kb.TopicID)
+	return holds || epoch > kb.filledIn
+}

@@ -1,0 +1,181 @@
+package idtable
+
+import (
+	"fmt"
+	"hash/crc32"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/stats"
+)
+
+// Rule says what makes the records of some topics unique.
+type Rule struct {
+	// Topics are names, separated by commas, with * for any characters. A name after ! excludes
+	// topics.
+	Topics string
+	By     records.By
+	Header string // for records.ByHeader: its exact name
+	// Observe only counts the records that would be skipped.
+	Observe bool
+	// Deliveries are headers that mark a new delivery, besides those of well-known frameworks. They
+	// are separated by commas, with * for any characters.
+	Deliveries string
+	// Parts is the identity for records.ByParts, in its canonical text, such as json:order.id. Instead of
+	// OnCompacted and DeadLetter, it may end with " compacted=enforce", and after that with " dead-letter=TOPIC".
+	Parts string
+	// Window is how long the rule's ids are remembered. 0 stands for Config.Window.
+	Window time.Duration
+	// RejectConflicts refuses a record whose id is known with other content. Otherwise it is skipped.
+	RejectConflicts bool
+	// RejectMissing refuses a record without an id. Otherwise it is stored.
+	RejectMissing bool
+	// Compare names the parts in which a conflict differs from the stored record, in the canonical text of an
+	// identity. If it is empty, record key and value are compared.
+	Compare string
+	// Precaution is "on" or "off". If it is empty, the precaution for replays holds on compacted topics while ids may
+	// be missing.
+	Precaution string
+	// OnCompacted enforces the rule on a compacted topic even if its identity is no real id.
+	OnCompacted bool
+	// DeadLetter is the topic that gets the skipped records, or empty.
+	DeadLetter string
+}
+
+// The values of Rule.Precaution.
+const (
+	PrecautionOn  = "on"
+	PrecautionOff = "off"
+)
+
+// Identity returns the rule's identity for a topic id. Keys.Identity adds the
+// Schema Registry.
+func (r *Rule) Identity(topic [16]byte) records.Identity {
+	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
+	id.Compare = r.Compare
+	plain := r.plain()
+	id.Parts, id.OnCompacted = plain.Parts, plain.OnCompacted
+	return id
+}
+
+// Name returns the name under which the rule's records are counted.
+func (r *Rule) Name() stats.RuleName {
+	name := stats.RuleName{Topics: r.Topics}
+	switch r.By {
+	case records.ByHeader:
+		name.Kind, name.Rest = "header:", r.Header
+	case records.ByKey:
+		name.Kind = "key"
+	case records.ByContent:
+		name.Kind = "content"
+	default:
+		name.Rest = r.Identity([16]byte{}).Parts
+	}
+	return name
+}
+
+// Enforced reports whether records are skipped.
+func (r *Rule) Enforced() bool { return r != nil && !r.Observe }
+
+// Rules is a set of rules. It never changes; SetRules replaces it.
+type Rules struct {
+	all      []Rule
+	observes bool   // one of the rules only observes
+	sum      uint32 // equal rules with equal windows have equal sums
+
+	mu    sync.RWMutex
+	named map[string]*Rule // the rules for topics that were asked for
+}
+
+func newRules(all []Rule, window time.Duration) *Rules {
+	r := &Rules{all: all, observes: slices.ContainsFunc(all, func(r Rule) bool { return r.Observe }), named: make(map[string]*Rule)}
+	if len(all) > 0 {
+		r.sum = sum(all, window)
+	}
+	return r
+}
+
+// sum returns a checksum of the rules. Oncegates of different releases compare their checksums. So a field
+// that an earlier release does not have must add nothing while it is zero.
+func sum(all []Rule, window time.Duration) uint32 {
+	texts := make([]string, len(all))
+	for i, r := range all {
+		texts[i] = fmt.Sprintf("{%s %d %s %t}%s", r.Topics, r.By, r.Header, r.Observe, r.Deliveries)
+		parts, deadLetter := r.releasedParts()
+		if parts += deadLetter; parts != "" || r.Window != 0 || r.RejectConflicts || r.RejectMissing {
+			texts[i] += fmt.Sprintf("{%q %d %t %t}", parts, r.Window, r.RejectConflicts, r.RejectMissing)
+		}
+		if r.Compare != "" {
+			texts[i] += fmt.Sprintf("{compare %q}", r.Compare)
+		}
+		if r.Precaution != "" {
+			texts[i] += "{precaution " + r.Precaution + "}"
+		}
+	}
+	return crc32.ChecksumIEEE(fmt.Append(nil, texts, window))
+}
+
+// Observes reports whether one of the rules only observes.
+func (r *Rules) Observes() bool { return r.observes }
+
+// Of returns the rule for a topic, nil if there is none.
+func (r *Rules) Of(topic string) *Rule {
+	if i := r.index(topic); i >= 0 {
+		return &r.all[i]
+	}
+	return nil
+}
+
+// index returns the index of the rule for a topic, −1 if there is none.
+func (r *Rules) index(topic string) int {
+	for i := range r.all {
+		if match.Topics(r.all[i].Topics).Has(topic) {
+			return i
+		}
+	}
+	return -1
+}
+
+// OfName is like Of, for a name that is part of a request. It remembers the names.
+func (r *Rules) OfName(name []byte) *Rule {
+	if len(name) > wire.MaxTopicName {
+		return nil
+	}
+	r.mu.RLock()
+	rule, known := r.named[string(name)]
+	r.mu.RUnlock()
+	if known {
+		return rule
+	}
+	rule = r.Of(string(name))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.named) >= maxRemembered { // clients can name topics that don't exist
+		clear(r.named)
+	}
+	r.named[string(name)] = rule
+	return rule
+}
+
+// maxRemembered limits maps whose entries may be lost, such as Rules.named. A full one is cleared.
+const maxRemembered = 10_000
+
+// SetRules replaces the current rules. No id is lost.
+func (k *Keys) SetRules(all []Rule) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.rulesChanged.Store(true)
+	k.rules.Store(newRules(all, k.Window))
+	k.reshare(time.Now().UnixMilli())
+	k.filler.RulesChanged()
+}
+
+// Rules returns the current rules.
+func (k *Keys) Rules() *Rules { return k.rules.Load() }
+
+// RulesChanged reports whether SetRules was ever called.
+func (k *Keys) RulesChanged() bool { return k.rulesChanged.Load() }

@@ -1,0 +1,116 @@
+package idtable
+
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/originals"
+)
+
+// This file asks the core for a verdict on a batch whose ids are looked up.
+
+// HasKnownIDs reports whether some of a batch's records are stored already, or conflict with stored ones.
+func (k *Keys) HasKnownIDs(kb *Batch) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.store.registerTopic(kb.TopicID, kb)
+	return kb.Table.LookUp(kb.Records).Knows()
+}
+
+// Submit decides on a batch, and writes a new claim to the journal. The verdict is valid only if Batch.Missing is
+// keys.LacksNothing. mayBeForgotten reports whether the brokers may have forgotten the producer id of a claim's slot.
+func (k *Keys) Submit(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) keys.Verdict {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.store.registerTopic(kb.TopicID, kb)
+	k.repeatRaced(kb)
+	return k.submit(kb, kb.Table.LookUp(kb.Records), mayBeForgotten)
+}
+
+// SubmitIfCompared decides on a batch, unless originals must first be read to tell its repeats from conflicts.
+// It sets kb.Verdict as Submit gives it, and returns nil.
+//
+// An id that was stored under another compare= lacks the digests for that comparison. Then nothing is decided, and the
+// result lists the originals to read from Kafka. The caller passes them to Batch.NoteOriginals, and calls again.
+// Each original is asked for only once, whether or not it is found.
+//
+// The check and the decision share one lock, since a batch under an earlier rule may store such an id at any time.
+func (k *Keys) SubmitIfCompared(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) (missing []originals.Original) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.store.registerTopic(kb.TopicID, kb)
+	if missing := kb.redigest(); missing != nil {
+		return missing
+	}
+	k.repeatRaced(kb)
+	kb.Verdict = k.submit(kb, kb.Table.LookUp(kb.Records), mayBeForgotten)
+	return nil
+}
+
+// SubmitIfNoneStored sets the batch's verdict as Submit gives it, unless HasKnownIDs is true. It reports whether it
+// did. The ids may be new or pending.
+func (k *Keys) SubmitIfNoneStored(kb *Batch, mayBeForgotten func(*Batch, *keys.Claim) bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.store.registerTopic(kb.TopicID, kb)
+	k.repeatRaced(kb)
+	found := kb.Table.LookUp(kb.Records)
+	if found.Knows() {
+		return false
+	}
+	kb.Verdict = k.submit(kb, found, mayBeForgotten)
+	return true
+}
+
+// submit is called with the lock held. found is what the batch's table knows of its ids.
+func (k *Keys) submit(kb *Batch, found keys.Lookup, mayBeForgotten func(*Batch, *keys.Claim) bool) (v keys.Verdict) {
+	kb.Missing = keys.LacksNothing
+	if kb.ReusesProducerID {
+		v, kb.Missing = found.Borrow(kb.NewSlot, kb.Link, kb.LookedUpAt)
+	} else {
+		v = found.Submit(kb.NewSlot)
+	}
+	c := v.Claim
+	if c == nil {
+		return v
+	}
+	c.Used = kb.LookedUpAt
+	switch {
+	case c.At == 0: // the claim is new
+		c.At = kb.LookedUpAt
+		kb.NewClaim = c
+		if kb.JoinedBytes != nil {
+			v.KeepJoined(kb.JoinedBytes)
+		}
+		if k.usesJournal() && len(c.Records()) > 0 {
+			k.journal.Claimed(c)
+		}
+	case mayBeForgotten(kb, c):
+		kb.Table.Taken(c) // so that the log is read
+		v = kb.Table.Submit(kb.Records, kb.NewSlot)
+	case c.Slot != kb.NewSlot && kb.writesOld(): // the slot may lie too early
+		v.Last = false
+	}
+	return v
+}
+
+// NoteProducerState tells the core what the broker knows of a client whose producer id is to be reused. state is nil
+// if the broker will never return it.
+func (k *Keys) NoteProducerState(kb *Batch, state *keys.ProducerState) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if state == nil {
+		kb.Table.NotTold(kb.NewSlot)
+		return
+	}
+	k.store.registerTopic(kb.NewSlot.Topic, kb)
+	k.enforced.SetTime(time.Now().UnixMilli())
+	kb.Table.Told(kb.NewSlot, *state)
+}
+
+// MayReuseProducerID is keys.Table.MayLend under the lock.
+func (kb *Batch) MayReuseProducerID(k *Keys) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return kb.Table.MayLend(kb.NewSlot)
+}

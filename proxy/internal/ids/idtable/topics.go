@@ -1,0 +1,51 @@
+package idtable
+
+import "github.com/oncegate/oncegate/proxy/internal/produce/topics"
+
+// This file remembers what the brokers have said about topics and partitions, so that no connection asks again.
+
+// IsCompacted reports whether the topic with this id is compacted. It calls ask until that has succeeded once.
+func (k *Keys) IsCompacted(topicID [16]byte, ask func() (bool, error)) (bool, error) {
+	k.mu.Lock()
+	compacted, known := k.compacted[topicID]
+	k.mu.Unlock()
+	if known {
+		return compacted, nil
+	}
+	compacted, err := ask()
+	if err != nil {
+		return false, err
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.compacted[topicID] = compacted
+	return compacted, nil
+}
+
+// logEnds has a lower bound for the end of each partition's log. The search for a slot begins there. An old bound
+// is forgotten, since others may have written more after it than a search reads.
+type logEnds struct{ current, previous map[topics.Partition]int64 }
+
+// age forgets the bounds that were not renewed since its last call.
+func (e *logEnds) age() {
+	e.previous = e.current
+	e.current = make(map[topics.Partition]int64)
+}
+
+// LogEnd returns a lower bound for the offset of a partition's next batch, if one is known.
+func (k *Keys) LogEnd(partition topics.Partition) (offset int64, known bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	offset, known = k.logEnds.current[partition]
+	if !known {
+		offset, known = k.logEnds.previous[partition]
+	}
+	return offset, known
+}
+
+// NoteLogEnd records that a partition's log reaches at least to an offset.
+func (k *Keys) NoteLogEnd(partition topics.Partition, offset int64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.logEnds.current[partition] = max(k.logEnds.current[partition], offset)
+}
