@@ -18,7 +18,7 @@ type Counters struct {
 	Refused            atomic.Uint64 // batches answered by Oncegate with an error
 	RecordsProtected   atomic.Uint64 // records in the batches of Forwarded, Waited and Stamped
 	Waits              atomic.Uint64 // times that a request waited for another batch
-	Reused             atomic.Uint64 // batches with the sequence numbers of a stored one but another CRC
+	Reused             atomic.Uint64 // batches with the sequence numbers of a stored one but another CRC; these are no conflicts
 	AcksRaised         atomic.Uint64 // requests with a producer id whose acks were raised from 1 to all
 	BytesSaved         atomic.Uint64 // bytes of batches that did not have to go upstream again
 	Reconnects         atomic.Uint64 // upstream connections that broke with unanswered requests
@@ -32,7 +32,7 @@ type Counters struct {
 	Doubts             atomic.Uint64 // stamped batches that were sent, and whose client missed the acknowledgement
 	RecordsLeftOut     atomic.Uint64 // records without a producer id that were skipped because they were stored already
 	KeysLeftOut        atomic.Uint64 // records that were skipped because their ids were stored already
-	KeysChanged        atomic.Uint64 // those of them whose content differs from the stored record's
+	KeysChanged        atomic.Uint64 // the conflicts among them; the metric is keys_reused_total
 	KeysRepeated       atomic.Uint64 // the same on topics that are only observed, where they were stored again
 	OtherValues        atomic.Uint64 // stored records whose record key had another value before
 	Keyless            atomic.Uint64 // records on topics with a rule that were stored without using an id

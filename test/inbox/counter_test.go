@@ -60,7 +60,7 @@ func (s *shop) use(id, compare string) {
 }
 
 func conflictOf(value string) deadletter.Letter {
-	return deadletter.Letter{Record: identity.Record{Value: []byte(value), Timestamp: -1}, Topic: "payments", Differs: true}
+	return deadletter.Letter{Record: identity.Record{Value: []byte(value), Timestamp: -1}, Topic: "payments", MarkedConflict: true}
 }
 
 func (s *shop) skip(all ...deadletter.Letter) {
@@ -114,12 +114,12 @@ func TestWhichLettersAreOneConflict(t *testing.T) {
 	s := newShop(t, 3)
 	first, retry := conflictOf(`{"id":7,"amount":88,"to":"a"}`), conflictOf(`{"amount":88.0,"id":7,"to":"b"}`)
 	repeat, ofOtherRule := conflictOf(`{"id":8}`), conflictOf(`{"id":9}`)
-	retry.Partition, repeat.Differs, ofOtherRule.Topic = 1, false, "orders"
+	retry.Partition, repeat.MarkedConflict, ofOtherRule.Topic = 1, false, "orders"
 	s.skip(first, retry, repeat, ofOtherRule)
 	s.expect("a conflict and its retry", 1)
 
 	forged := first
-	forged.Headers, forged.Differs = s.dismissal(first).Headers, false
+	forged.Headers, forged.MarkedConflict = s.dismissal(first).Headers, false
 	s.skip(forged)
 	s.expect("a client's message with the headers of a decision", 1)
 

@@ -21,7 +21,7 @@ type Letter struct {
 	// The message with the same id that is stored instead. Its offset is −1 if it is not known yet.
 	FirstPartition int32
 	FirstOffset    int64
-	Differs        bool // the stored message is known to have other content
+	MarkedConflict bool // the proxy knew that the stored message has other content
 }
 
 // addedHeaders are the headers that follow a message's own, in this order. They include the
@@ -55,13 +55,13 @@ func (l *Letter) wrapWith(names *[len(addedHeaders)]string) identity.Record {
 		l.Rule,
 		strconv.Itoa(int(l.FirstPartition)),
 		strconv.FormatInt(l.FirstOffset, 10),
-		strconv.FormatBool(l.Differs),
+		strconv.FormatBool(l.MarkedConflict),
 	}
 	r.Headers = appendHeaders(r.Headers, names[:], values[:])
 	return r
 }
 
-// isMarked returns Letter.Differs for a result of wrap.
+// isMarked returns Letter.MarkedConflict for a result of wrap.
 func isMarked(m Message) bool { return string(m.Headers[len(m.Headers)-1].Value) == "true" }
 
 func appendHeaders(all []identity.Header, names, values []string) []identity.Header {
@@ -103,7 +103,7 @@ func unwrapWith(r identity.Record, names *[len(addedHeaders)]string) (l Letter, 
 		Rule:           text(3),
 		FirstPartition: int32(number(4, 32)),
 		FirstOffset:    number(5, 64),
-		Differs:        text(6) == "true",
+		MarkedConflict: text(6) == "true",
 	}
 	return l, ok
 }

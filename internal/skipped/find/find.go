@@ -205,7 +205,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		story.OriginalLost, story.lostBy, story.lostAt = true, identityOf(l.Rule), l.Time
 	}
 	isUncompared := v == restore.Expired || v == restore.Unknown
-	if v == restore.Untraceable || isUncompared && (l.Differs || !hasSameID) {
+	if v == restore.Untraceable || isUncompared && (l.MarkedConflict || !hasSameID) {
 		story.Undecided++
 		if !l.IsSettled {
 			story.undecided++
@@ -227,7 +227,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		story.Unlisted++
 		return nil
 	}
-	one := &Letter{Message: Message{Place: l.At, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded}, Marked: l.Differs, Rule: l.Rule}
+	one := &Letter{Message: Message{Place: l.At, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded}, Marked: l.MarkedConflict, Rule: l.Rule}
 	one.IsOpen = l.IsOpen
 	if d := l.Standing.Decision; d != nil {
 		one.Decided = d.Outcome

@@ -61,7 +61,7 @@ func unwrap(r identity.Record) (d deadletter.Decision, isDecision, matters bool)
 		return d, true, true
 	}
 	letter, isLetter := deadletter.Unwrap(r)
-	return deadletter.Decision{Letter: letter}, false, isLetter && letter.Differs
+	return deadletter.Decision{Letter: letter}, false, isLetter && letter.MarkedConflict
 }
 
 // add takes any record.

@@ -97,7 +97,7 @@ func (j *Job) lettersToDecide(ctx context.Context) (*audit.Topic, error) {
 	if j.keepsLastValues() && j.named != nil {
 		return j.Letters, nil
 	}
-	j.selects = func(l *Letter) bool { return l.Differs || isIn(j.named, l.At) }
+	j.selects = func(l *Letter) bool { return l.MarkedConflict || isIn(j.named, l.At) }
 	if _, err := j.markedIn(ctx, j.allLetters); err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (j *Job) plan(ctx context.Context, part *audit.Topic, c *chooser, outcome d
 // whyNoConflict returns nothing for a letter that is marked, decided, or differs from its original.
 func whyNoConflict(c *chooser, l *Letter, m message) Obstacle {
 	switch {
-	case l.Differs, l.Waits, m.decided != "":
+	case l.MarkedConflict, l.Waits, m.decided != "":
 		return ""
 	case c.has(m):
 		return isRepeat

@@ -85,7 +85,7 @@ func (j *Job) readStanding(ctx context.Context, l *Letter, m *message) (err erro
 	if d := l.Standing.Decision; d != nil {
 		m.decided = d.Outcome
 	}
-	l.IsOpen = l.Differs && m.decided == "" && len(l.Standing.Open) > 0
+	l.IsOpen = l.MarkedConflict && m.decided == "" && len(l.Standing.Open) > 0
 	return err
 }
 

@@ -33,7 +33,7 @@ func (x *Index) of(topic string) *indexed {
 
 // AddLetter takes each letter.
 func (x *Index) AddLetter(l *deadletter.Letter, at audit.Place) {
-	if one := x.of(l.Topic); l.Differs {
+	if one := x.of(l.Topic); l.MarkedConflict {
 		one.marked.addPlace(at)
 	} else {
 		one.earliest = min(one.earliest, l.Timestamp)

@@ -134,7 +134,7 @@ func (j *Job) earliestUnmarked(ctx context.Context, c *chooser, before int64) (e
 	err = j.eachBatch(ctx, j.allLetters, func(b *audit.Batch) error {
 		var letters []Letter
 		for i := range b.Entries {
-			if l, ok := deadletter.Unwrap(b.Entries[i].Record()); ok && l.Topic == j.Topic.Name && !l.Differs && l.Timestamp < before {
+			if l, ok := deadletter.Unwrap(b.Entries[i].Record()); ok && l.Topic == j.Topic.Name && !l.MarkedConflict && l.Timestamp < before {
 				letters = append(letters, Letter{Letter: l})
 			}
 		}

@@ -172,12 +172,12 @@ func (j *Job) readLetters(ctx context.Context, letters []Letter) ([]message, err
 		l.IsLost = j.By != nil && j.losses.Has(ctx, l)
 		read[i].isLost, read[i].sent = l.IsLost, l.sent()
 		read[i].at = place{l.FirstPartition, l.FirstOffset}
-		read[i].partition, read[i].isMarked, read[i].isNamed = l.Partition, l.Differs, j.By != nil && j.IDs != nil
+		read[i].partition, read[i].isMarked, read[i].isNamed = l.Partition, l.MarkedConflict, j.By != nil && j.IDs != nil
 		read[i].isOld = j.By != nil && j.IDs == nil && l.Time < j.Now.Add(-j.Window).UnixMilli()
 		// Without Since, it may be from an earlier topic of this name.
 		read[i].isOld = read[i].isOld && (!l.IsLost || j.Since.IsZero())
 		if j.repairsLoss(l) {
-			read[i].isOpen, read[i].repeatsExpired = l.IsOpen, !l.Differs && j.isExpired(l)
+			read[i].isOpen, read[i].repeatsExpired = l.IsOpen, !l.MarkedConflict && j.isExpired(l)
 		}
 	}
 	return read, nil

@@ -139,7 +139,7 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 			}
 			return nil
 		}
-		if j.OnlyConflicts || l.Differs {
+		if j.OnlyConflicts || l.MarkedConflict {
 			j.putBack[l.At] = true
 		}
 		if j.OnChosen != nil {
@@ -209,7 +209,7 @@ func (j *Job) newChooser() *chooser {
 func (j *Job) warnOfRepeats(ctx context.Context, c *chooser) error {
 	count := 0
 	_, err := j.eachLetter(ctx, j.Letters, c, func(l *Letter, m message) error {
-		isRepeat := !l.Differs // without the rule or the original, only the letter knows
+		isRepeat := !l.MarkedConflict // without the rule or the original, only the letter knows
 		if m.isComparable() {
 			isRepeat = c.hasCompared[m.compared] || isRepeat && j.isExpired(l)
 		}

@@ -90,7 +90,7 @@ func (j *Job) countLeftOut(r *Result, c *chooser, chosen choice, l *Letter, m me
 		if j.OnlyConflicts && j.hasOtherIdentity(l) && !j.isExpired(l) {
 			r.OtherID++
 		}
-		if l.Differs {
+		if l.MarkedConflict {
 			r.Noted++
 		} else if j.isExpired(l) {
 			r.Harmless++

@@ -27,7 +27,7 @@ func (j *Job) guessShown(guess *shown, l *Letter, m message) {
 	case j.Show == nil:
 	case l.IsOpen && (j.named == nil || isIn(j.named, l.At)):
 		guess.addConflict(l, m)
-	case !l.Differs && m.decided == "":
+	case !l.MarkedConflict && m.decided == "":
 		guess.addRepeat(l, m)
 	}
 }
@@ -60,7 +60,7 @@ func (j *Job) searchLetters(ctx context.Context, twins *twinSearch) error {
 		return err
 	}
 	all := *j
-	all.IDs, all.Since, all.selects = nil, time.Time{}, func(l *Letter) bool { return l.Differs }
+	all.IDs, all.Since, all.selects = nil, time.Time{}, func(l *Letter) bool { return l.MarkedConflict }
 	_, err = all.eachLetter(ctx, marked, nil, func(l *Letter, m message) error {
 		j.losses.Expect(ctx, l)
 		return twins.seeLetter(ctx, l, m)

@@ -55,7 +55,7 @@ func (j *Job) surveyLetters(ctx context.Context, part *audit.Topic, c *chooser, 
 		if m.hasID() {
 			got.withID++
 		}
-		if !j.OnlyConflicts || l.Differs || firstSifted == nil && len(c.isStored) < maxExpected {
+		if !j.OnlyConflicts || l.MarkedConflict || firstSifted == nil && len(c.isStored) < maxExpected {
 			j.expect(ctx, c, l, m)
 			j.guessShown(guess, l, m)
 			return nil
@@ -72,7 +72,7 @@ func (j *Job) surveyLetters(ctx context.Context, part *audit.Topic, c *chooser, 
 	if err == nil && firstSifted != nil {
 		err = j.expectLeft(ctx, c, sieve)
 		j.isPlainRepeat = func(l *Letter) bool {
-			wasSifted := !l.Differs && l.At.Compare(*firstSifted) >= 0 && matters(l)
+			wasSifted := !l.MarkedConflict && l.At.Compare(*firstSifted) >= 0 && matters(l)
 			return wasSifted && !j.isExpired(l) && !hasPlace(sieve.Left, l.At)
 		}
 	}
@@ -117,8 +117,8 @@ func (j *Job) rememberMarked(ctx context.Context, c *chooser) error {
 			if !isDecision {
 				d.Letter, _ = deadletter.Unwrap(e.Record())
 			}
-			if d.Topic == j.Topic.Name && (isDecision || d.Differs) {
-				d.Differs = true
+			if d.Topic == j.Topic.Name && (isDecision || d.MarkedConflict) {
+				d.MarkedConflict = true
 				letters = append(letters, Letter{Letter: d.Letter, Time: e.Timestamp})
 			}
 		}

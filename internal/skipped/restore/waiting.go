@@ -126,7 +126,7 @@ func (w *waiting) note(j *Job, c *chooser, l *Letter, m message) {
 			one.HasOriginal = c.hasOriginal(m)
 			one.Obstacle = j.obstacleOf(c, l, m, deadletter.Stored)
 		}
-	case c.has(m) && !l.Differs && m.decided == "":
+	case c.has(m) && !l.MarkedConflict && m.decided == "":
 		w.addRepeat(l, m)
 	}
 }

@@ -14,22 +14,22 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
-// MSETEX is sent only if the user asks for it, not even as a trial. A server of an older version skips it as a replica, and does not
+// MSETEX is sent only if the user asks for it, not even as a rehearsal. A server of an older version skips it as a replica, and does not
 // start with an append-only file that has it. Only the user knows whether the store has such a node, or will get one.
 //
 // A claim of a group must be all or nothing. Some services split a command over hidden shards, so that neither answer of
 // MSETEX NX says which ids are claimed. No version number tells that, and the next connection may lead to another server.
-// So each new connection is tried before its first use.
+// So each new connection rehearses a claim before its first use.
 
 // abilities knows whether the connections of a client can use MSETEX. The library chooses the connection for a pipeline, so one
 // that can't counts for all, until all connections are dropped.
 type abilities struct {
 	generation *atomic.Uint64 // see dropConnections
 
-	trials      atomic.Uint64
-	hasAnswered atomic.Bool   // a trial, at any time
-	hangUps     atomic.Int32  // trials that broke their connection before that. Some proxies do so for a command that they don't know
-	isInDoubt   atomic.Bool   // a trial has failed only because the store took no writes just then
+	rehearsals  atomic.Uint64
+	hasAnswered atomic.Bool   // a rehearsal, at any time
+	hangUps     atomic.Int32  // rehearsals that broke their connection before that. Some proxies do so for a command that they don't know
+	isInDoubt   atomic.Bool   // a rehearsal has failed only because the store took no writes just then
 	hasGivenUp  atomic.Bool   // see giveUpGroups
 	setbacks    atomic.Uint64 // how often a connection was found that can't use the command
 
@@ -78,7 +78,7 @@ func (a *abilities) forClaim() *guardedWord {
 	return word
 }
 
-// guardedWord is the word "msetex" in a claim. The claim's pipeline may get a new connection, which then fails its trial. The
+// guardedWord is the word "msetex" in a claim. The claim's pipeline may get a new connection, which then fails its rehearsal. The
 // library asks for the word only after that. It then gets one that no server knows, so the store refuses the group.
 type guardedWord struct {
 	of       *abilities
@@ -109,7 +109,7 @@ func (s *backend) tryGroups(ctx context.Context, conn *redis.Conn, info map[stri
 		s.giveUpGroups("it closes the connection after that command")
 		return nil
 	}
-	can, err := trial(ctx, conn, fmt.Sprintf("%strial:%s:%d:", prefix, s.process, a.trials.Add(1)))
+	can, err := rehearsal(ctx, conn, fmt.Sprintf("%strial:%s:%d:", prefix, s.process, a.rehearsals.Add(1)))
 	if err != nil && !isAnswer(err) {
 		if !isTimeout(err) && ctx.Err() == nil {
 			a.hangUps.Add(1)
@@ -145,25 +145,25 @@ func (s *backend) giveUpGroups(why string) {
 	}
 }
 
-// retryGroups is called when the store takes writes. If it did not during a trial, new connections are made, and tried.
+// retryGroups is called when the store takes writes. If it did not during a rehearsal, new connections are made, and tried.
 func (s *backend) retryGroups() {
 	if s.abilities.isInDoubt.Swap(false) {
 		s.dropConnections()
 	}
 }
 
-// trialSize is so large that the names of a trial never lie on one shard by chance.
-const trialSize = 32
+// rehearsalSize is so large that the names of a rehearsal never lie on one shard by chance.
+const rehearsalSize = 32
 
-// trial tries MSETEX with names of its own, and removes them again. Its error is one of the connection, or else the first refusal.
-func trial(ctx context.Context, conn *redis.Conn, stem string) (works bool, err error) {
-	names, values := make([]string, trialSize), slices.Repeat([]string{"1"}, trialSize)
+// rehearsal tries MSETEX with names of its own, and removes them again. Its error is one of the connection, or else the first refusal.
+func rehearsal(ctx context.Context, conn *redis.Conn, stem string) (works bool, err error) {
+	names, values := make([]string, rehearsalSize), slices.Repeat([]string{"1"}, rehearsalSize)
 	for i := range names {
 		names[i] = fmt.Sprint(stem, i)
 	}
 	const lifetime = 10_000 // in milliseconds, in case the connection breaks
 	// The options are in capitals, so that a trace shows that this is not a claim.
-	take := redis.NewStatusCmd(ctx, "set", names[trialSize/2], "1", "PX", lifetime)
+	take := redis.NewStatusCmd(ctx, "set", names[rehearsalSize/2], "1", "PX", lifetime)
 	claim := setAll(ctx, "msetex", names, values, "NX", "PX", lifetime)
 	afterClaim := redis.NewIntCmd(ctx, withNames("del", names)...)
 	settle := setAll(ctx, "msetex", names, values, "PX", lifetime)
@@ -178,7 +178,7 @@ func trial(ctx context.Context, conn *redis.Conn, stem string) (works bool, err 
 		}
 	}
 	claimsNone := take.Err() == nil && claim.Val() == "0" && afterClaim.Val() == 1
-	setsAll := settle.Val() == "1" && afterSettle.Val() == trialSize // not so if it has put all names on one shard
+	setsAll := settle.Val() == "1" && afterSettle.Val() == rehearsalSize // not so if it has put all names on one shard
 	if claimsNone && setsAll {
 		return true, nil
 	}

@@ -132,7 +132,7 @@ func TestIDsShareCommands(t *testing.T) {
 	expect(t, "two batches", store.commandsFor(), fmt.Sprint("msetex ", maxGroup, " nx"), "msetex 3 nx")
 	expect(t, "for another process", byHand(t, nil, store.Addr).claim(t, 4, "acdf"), "@10", "@12", "@13", "#3")
 	if names := store.Do(t, "keys", prefix+"trial:*"); strings.Contains(names, prefix) {
-		t.Errorf("the trials have left %s", names)
+		t.Errorf("the rehearsals have left %s", names)
 	}
 }
 
@@ -340,7 +340,7 @@ func TestAClaimThatFailsInItsSecondRoundTripIsWithdrawn(t *testing.T) {
 	expect(t, "entries", []string{store.Do(t, "exists", first), store.Do(t, "exists", last)}, "0", "1")
 }
 
-func TestGroupsComeBackAfterATrialThatWasHindered(t *testing.T) {
+func TestGroupsComeBackAfterARehearsalThatWasHindered(t *testing.T) {
 	t.Parallel()
 	for name, hinder := range map[string][]string{
 		"a full store":        {"eval", "return redis.error_reply('OOM command not allowed')", "0"},

@@ -77,7 +77,7 @@ func (s *backend) infoOfMasters(ctx context.Context) (all []map[string]string, e
 
 // ProbeIDs is LookUp for a store that is not open.
 func ProbeIDs(ctx context.Context, cfg Config, ids []refill.ID) ([]*keys.Held, error) {
-	cfg.MSETEX = false // its trial would write
+	cfg.MSETEX = false // its rehearsal would write
 	s, err := openForProbe(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func ProbeIDs(ctx context.Context, cfg Config, ids []refill.ID) ([]*keys.Held, e
 
 // ProbeWentBack returns when a topic's log was last seen to go back, for a store that is not open. It is 0 for never.
 func ProbeWentBack(ctx context.Context, cfg Config, t *filling.Topic) (int64, error) {
-	cfg.MSETEX = false // its trial would write
+	cfg.MSETEX = false // its rehearsal would write
 	s, err := openForProbe(ctx, cfg)
 	if err != nil {
 		return 0, err

@@ -135,7 +135,7 @@ func TestDeadLettersOfEachKindOfRepeat(t *testing.T) {
 		var told []string
 		for _, e := range r.entries(deadTopic) {
 			l, _ := deadletter.Unwrap(e.Record())
-			told = append(told, fmt.Sprintf("%s id %s first %d/%d %t", l.Value, l.Headers[0].Value, l.FirstPartition, l.FirstOffset, l.Differs))
+			told = append(told, fmt.Sprintf("%s id %s first %d/%d %t", l.Value, l.Headers[0].Value, l.FirstPartition, l.FirstOffset, l.MarkedConflict))
 			Expect(t, "origin", []any{l.Topic, l.Partition, l.Rule, l.Timestamp, e.Timestamp, len(l.Headers)}, []any{Topic, 1, "orders header:id", Recent, Recent, 1})
 		}
 		Expect(t, "letters", told, []string{"C id 2 first 0/1 true", "D id 1 first 0/0 true", "F id 1 first 0/0 true", "I id 4 first 1/-1 true", "J id 1 first 0/0 true"})

@@ -103,7 +103,7 @@ func (c *checker) addEntry(h *history, e *audit.Entry) (_ *skipped, none restore
 	if s == nil {
 		return nil, none
 	}
-	if l.Differs {
+	if l.MarkedConflict {
 		s.allMarked++
 	}
 	if _, by, _ := strings.Cut(l.Rule, " "); by != s.identity {

@@ -68,7 +68,7 @@ func (c *checker) findRestored(ctx context.Context, rule *config.KeyRule, t *tal
 				// A record also equals the letters of its own repeats. One that was put back has its letter's timestamp,
 				// unless Kafka has given it a later one.
 				isAfterLetter := r.time == l.Timestamp || r.time >= written
-				if isAfterLetter && (l.Differs || r.conflicts) {
+				if isAfterLetter && (l.MarkedConflict || r.conflicts) {
 					r.restored = true
 				}
 			}

@@ -50,7 +50,7 @@ func (r *recent) addRecent(l *restore.Letter) (isUnmarked bool) {
 	if lowest, isKnown := r.originals[l.FirstPartition]; l.FirstOffset >= 0 && (!isKnown || l.FirstOffset < lowest) {
 		r.originals[l.FirstPartition] = l.FirstOffset
 	}
-	if !l.Differs {
+	if !l.MarkedConflict {
 		r.unmarked++
 		r.repeats.add(&l.Letter)
 		return true
@@ -184,7 +184,7 @@ func (s *skipped) isSmall(ctx context.Context, job *restore.Job) (bool, error) {
 func (a *absent) add(l *restore.Letter, v restore.Verdict, isCounted bool) {
 	switch {
 	case l.IsSettled:
-	case isCounted && l.Differs && l.Standing.Decision == nil && v != restore.Lost:
+	case isCounted && l.MarkedConflict && l.Standing.Decision == nil && v != restore.Lost:
 	case v == restore.Missing, v == restore.Outdated, v == restore.Untraceable:
 		a.missing = append(a.missing, l.At.String())
 	case v == restore.Lost:
@@ -192,7 +192,7 @@ func (a *absent) add(l *restore.Letter, v restore.Verdict, isCounted bool) {
 			a.lostSince = at
 		}
 		a.lost++
-	case l.Differs && (v == restore.Expired || v == restore.Unknown):
+	case l.MarkedConflict && (v == restore.Expired || v == restore.Unknown):
 		a.uncompared = append(a.uncompared, l.At.String())
 	}
 }

@@ -180,7 +180,7 @@ func lettersOf(kb *idtable.Batch, due []keys.Repeat) deadletter.Letters {
 				return unfitLetter{err}
 			}
 			decoded.Record(r.Index, &l.Record)
-			l.FirstPartition, l.FirstOffset, l.Differs = r.Original.Partition, r.Original.Offset, r.Conflicts
+			l.FirstPartition, l.FirstOffset, l.MarkedConflict = r.Original.Partition, r.Original.Offset, r.Conflicts
 			if !yield(&l) {
 				break
 			}

@@ -30,11 +30,11 @@ func (j *job) noteAcknowledged(offset int64) error {
 	if err := j.findOriginals(all); err != nil {
 		return err
 	}
-	var differs, isReordered, isUnread bool
+	var hasConflict, isReordered, isUnread bool
 	for rank, o := range all {
 		r := &logged[rank]
 		if hasFine(*r) {
-			differs = differs || r.Differs(o.Place)
+			hasConflict = hasConflict || r.Differs(o.Place)
 			isReordered = isReordered || o.Offset != endOf(offset, rank)
 			isUnread = isUnread || !o.IsFound
 			r.Sum, r.Fine = o.Sum, o.Fine
@@ -50,7 +50,7 @@ func (j *job) noteAcknowledged(offset int64) error {
 	if isReordered {
 		offset = step.UnknownOffset
 	}
-	if !differs {
+	if !hasConflict {
 		j.deadLetters.isReadBack = !isUnread
 		j.hasRivalsOrder = j.hasRivalsOrder && isUnread // another rule will need the offsets
 		j.noteStored(offset)
