@@ -11,7 +11,7 @@ PRODUCT := . ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/...
 # These are slow to test, and no record passes through them.
 ACCESSORIES := ./cmd/oncegate/internal/inject ./cmd/oncegate/internal/demo ./cmd/oncegate/internal/ui
 # These mostly wait. They begin first, so that no core is idle at the end.
-WAITING := ./cmd/oncegate ./proxy/test/keys ./cmd/oncegate/internal/telemetry ./proxy/test/joining ./internal/store/redisstore
+WAITING := ./cmd/oncegate/internal/cli ./proxy/test/keys ./cmd/oncegate/internal/telemetry ./proxy/test/joining ./internal/store/redisstore
 UNITS = $(WAITING) $(call others,$(PRODUCT),$(ACCESSORIES) $(WAITING))
 SUITES = ./test/hostile ./test/differential ./test/security $(ACCESSORIES) \
 	$(call others,./packaging ./test/...,$(foreach p,e2e compat defaults simulate pods,./test/$p ./test/$p/%))
@@ -21,7 +21,7 @@ WITHOUT_RACE := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/ka
 # The packages that have tests with a suffix. A test in levels_test.go fails if one is missing.
 COMPUTING := ./dedup/... ./internal/config ./internal/config/certs ./internal/ids/replay ./internal/kafka/resolver ./proxy/internal/writer/core
 ON_EMBEDDED := ./proxy ./proxy/test/... ./proxy/internal/conn/relay ./internal/config/credentials ./internal/store/redisstore
-ON_KAFKA := ./test/e2e ./test/security ./cmd/oncegate ./internal/audit/scan ./upstream
+ON_KAFKA := ./test/e2e ./test/security ./cmd/oncegate/internal/cli ./internal/audit/scan ./upstream
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
 ALONE := ./test/chaos ./test/clients ./test/e2e
 # -count=1: the test cache would miss changes of the binary that some tests build.

@@ -9,10 +9,10 @@ import (
 	"io"
 	"strings"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/find"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/printable"
-	"github.com/oncegate/oncegate/internal/skipped/find"
 )
 
 const findUsage = `oncegate find tells what happened to the messages with an id. It only reads.

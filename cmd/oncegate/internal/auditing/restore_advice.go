@@ -5,10 +5,10 @@ import (
 	"io"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/command"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/printable"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file says what to run next. People paste such advice. So a command that names no message is a dry run, and one that writes

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file has restore --letter and --close-stored.

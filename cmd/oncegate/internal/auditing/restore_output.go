@@ -6,10 +6,10 @@ import (
 	"io"
 	"strings"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/audit/export"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/printable"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file has what oncegate restore prints.

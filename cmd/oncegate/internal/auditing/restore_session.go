@@ -7,11 +7,11 @@ import (
 	"io"
 	"slices"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/export"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 	"github.com/oncegate/oncegate/upstream"
 )
 

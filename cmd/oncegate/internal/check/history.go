@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file reads a dead-letter topic once, for all its rules.

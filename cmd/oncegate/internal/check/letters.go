@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file reads dead letters.

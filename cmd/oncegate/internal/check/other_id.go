@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/printable"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file counts what a wrong id has left behind, however long ago. If its compared parts were equal, it is no conflict.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file compares the recent dead letters with their topic. The proxy marks nearly each conflict, but not one whose original

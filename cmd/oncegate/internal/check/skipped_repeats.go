@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 )
 
 // This file compares a sample of the skipped repeats with their originals, as the status page does. It reads only around these,

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/printable"
-	"github.com/oncegate/oncegate/internal/skipped/restore"
 	"github.com/oncegate/oncegate/internal/sorting"
 )
 

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func listed(t *testing.T, broker, topic, args string) string {
+	t.Helper()
+	run := runAuditWith(t, append([]string{"--brokers", broker, "--topic", topic}, strings.Fields(args)...)...)
+	if run.code != 1 || !strings.Contains(run.stderr, "topic "+topic+": records:") {
+		t.Fatalf("%s: exit code %d\n%s", args, run.code, run.stderr)
+	}
+	return run.stdout
+}
+
+func TestAuditListsDuplicates(t *testing.T) {
+	broker := auditBroker(t, "payments")
+	var all []kgo.Record
+	for i, id := range []string{"a", "b", "a", "c", "a"} {
+		all = append(all, kgo.Record{
+			Key: []byte("customer-" + id), Value: fmt.Appendf(nil, `{"id":"pay-%s","n":7,"card":"private"}`, id), Timestamp: time.Unix(1_700_000_000+int64(i), 0),
+			Headers: []kgo.RecordHeader{{Key: "ce_source", Value: []byte("shop")}, {Key: "ce_id", Value: []byte(id)}},
+		})
+	}
+	produceForAudit(t, auditProducer(t, broker), "payments", all...)
+
+	const want = `topic,by,id,record_key,time,partition,offset,first_time,first_partition,first_offset
+"payments",id,"pay-a","customer-a",2023-11-14T22:13:22.000Z,0,2,2023-11-14T22:13:20.000Z,0,0
+"payments",id,"pay-a","customer-a",2023-11-14T22:13:24.000Z,0,4,2023-11-14T22:13:20.000Z,0,0
+`
+	for _, by := range []string{"json:id", "json:id+content", "json:id,content"} {
+		if got := listed(t, broker, "payments", "--list csv --by "+by); got != want {
+			t.Errorf("%s:\n%s", by, got)
+		}
+	}
+	for by, id := range map[string]string{"header:ce_id": `"a"`, "cloudevents": `"shop+a"`, "json:id+json:n+record-key": `"pay-a+7+customer-a"`, "content": "null", "key": "null"} {
+		got := listed(t, broker, "payments", "--list jsonl --by "+by)
+		if strings.Count(got, `"id":`+id+`,"record_key":"customer-a"`) != 2 || strings.Contains(got, "private") {
+			t.Errorf("%s:\n%s", by, got)
+		}
+	}
+	const content = `"first_offset":0,"value":"{\"id\":\"pay-a\",\"n\":7,\"card\":\"private\"}","headers":[{"name":"ce_source","value":"shop"},{"name":"ce_id","value":"a"}]}` + "\n"
+	if got := listed(t, broker, "payments", "--list jsonl --by json:id --with-content --to 3"); !strings.HasSuffix(got, content) || strings.Count(got, "\n") != 1 {
+		t.Error(got)
+	}
+	for args, want := range map[string]string{
+		"--list xml": "write csv, or jsonl", "--list csv --json": "write only --list jsonl", "--list csv --suggest": "no effect", "--with-content": "needs --list",
+	} {
+		if run := runAuditWith(t, strings.Fields("--brokers "+broker+" --topic payments "+args)...); run.code != 2 || !strings.Contains(run.stderr, want) {
+			t.Errorf("%s: %+v", args, run)
+		}
+	}
+}
+
+// The places of 30,000 duplicates don't fit into the memory.
+func TestAuditListsMoreThanItsMemoryHolds(t *testing.T) {
+	const n = 30_000
+	broker := auditBroker(t, "t")
+	all := make([]kgo.Record, 2*n)
+	for i := range all {
+		all[i].Value = fmt.Appendf(nil, `{"id":%d}`, i%n)
+	}
+	produceForAudit(t, auditProducer(t, broker), "t", all...)
+	next := 0
+	for line := range strings.Lines(listed(t, broker, "t", "--by json:id --list jsonl --memory 2MiB")) {
+		var got struct {
+			ID     string
+			Offset int
+			First  int `json:"first_offset"`
+		}
+		if err := json.Unmarshal([]byte(line), &got); err != nil || got.ID != fmt.Sprint(next) || got.Offset != n+next || got.First != next {
+			t.Fatalf("line %d: %v: %s", next, err, line)
+		}
+		next++
+	}
+	if next != n {
+		t.Errorf("%d of %d duplicates are listed", next, n)
+	}
+}

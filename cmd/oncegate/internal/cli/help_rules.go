@@ -1,0 +1,50 @@
+package cli
+
+// rulesHelp is what 'oncegate help rules' prints. The man page and docs/reference/rules.md have it, too.
+const rulesHelp = `A rule says where the messages of some topics have their id. Oncegate then stores
+each id once within a window, whoever sends it.
+
+    TOPICS IDENTITY observe|enforce [OPTION=VALUE ...]
+
+Set IDEMPOTENCY_KEYS, with a semicolon between two rules. Or set IDEMPOTENCY_KEYS_FILE
+to a file with a rule on each line, which you can change without a restart. The first
+rule that names a topic applies.
+
+TOPICS are names with commas between them. * is any text, and ! excludes topics, as in
+payments-*,!*-retry.
+
+IDENTITY is one of these parts, or several joined by +:
+
+  header:NAME        the header with this name
+  json:PATH          a field of the value, such as json:order.id
+  avro:PATH          the same for Avro; it needs SCHEMA_REGISTRY_URL
+  protobuf:2.1       the same for Protobuf, by the numbers of the fields
+  cloudevents        the event's source and id
+  record-key         the record key alone
+  content            the record key and the value together; it needs window=
+  key                like content, but a message without a record key has no id
+  timestamp          the producer's time, only together with another part
+
+observe stores every message, and counts the repeats. enforce skips them, and tells
+the producer that they are stored. If two different messages have the same id, the
+second one is skipped, too. So test the id first, and keep what is skipped.
+
+  window=7d          how long an id is known (default: IDEMPOTENCY_WINDOW, 24h)
+  dead-letter=TOPIC  keep each skipped message in that topic
+  compare=PARTS      what must be equal in a repeat; otherwise it is a conflict
+  conflict=reject    refuse a conflict, instead of skipping it
+  conflict=drop      skip conflicts, and don't take them for a sign of a wrong rule
+  missing=reject     refuse a message that has no id
+  precaution=on      store a repeat again if its record key's last value may need it
+  precaution=off     never do that, not even on a compacted topic
+  compacted=enforce  apply record-key or content on a compacted topic, too
+
+Find an id, try the rule, and start Oncegate with it:
+
+    oncegate audit --topic payments --suggest
+    export IDEMPOTENCY_KEYS='payments json:id enforce compare=json:amount dead-letter=payments-skipped'
+    oncegate check kafka
+    STATE_DIR=/var/lib/oncegate oncegate
+
+STATE_DIR keeps the ids across a restart. Several Oncegates need IDEMPOTENCY_STORE instead.
+`

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"fmt"
+	"path/filepath"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/store/journal"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+func keyConfig(cfg *config.Config, log *zap.Logger) keyed.Config {
+	keys := keyed.Config{
+		Window:  cfg.IdempotencyWindow,
+		Bytes:   int64(cfg.IdempotencyBytes),
+		Rebuild: bool(cfg.IdempotencyRebuild),
+	}
+	if cfg.StateDir != "" {
+		keys.Journal = journal.Config{Dir: filepath.Join(cfg.StateDir, "keys"), Fsync: bool(cfg.StateFsync), Log: log}
+	}
+	if cfg.HasKeyRules() {
+		keys.Rules = keyRules(cfg.IdempotencyKeys)
+	}
+	return keys
+}
+
+// keyRules never returns nil.
+func keyRules(from config.KeyRules) []keyed.Rule {
+	by := map[string]records.By{
+		"header":  records.ByHeader,
+		"key":     records.ByKey,
+		"content": records.ByContent,
+		"parts":   records.ByParts,
+	}
+	rules := make([]keyed.Rule, len(from))
+	for i, r := range from {
+		rules[i] = keyed.Rule{
+			Topics:          string(r.Topics),
+			By:              by[r.By],
+			Header:          r.Header,
+			Parts:           r.Parts,
+			Observe:         !r.Enforce,
+			Deliveries:      string(r.Deliveries),
+			Window:          r.Window,
+			RejectConflicts: r.RejectConflicts,
+			RejectMissing:   r.RejectMissing,
+			Compare:         r.Compare,
+			Precaution:      r.Precaution,
+			OnCompacted:     r.OnCompacted,
+			DeadLetter:      r.DeadLetter,
+		}
+	}
+	return rules
+}
+
+// logKeyRules logs each rule with its options.
+func logKeyRules(rules config.KeyRules, log *zap.Logger) {
+	for i, r := range rules {
+		fields := []zap.Field{zap.Stringer("rule", r), zap.String("window", config.FormatDuration(r.IDWindow()))}
+		switch { // without the option, conflicts are skipped, too; but conflict=drop also ends their warning
+		case r.RejectConflicts:
+			fields = append(fields, zap.String("conflict", "reject"))
+		case r.DropConflicts:
+			fields = append(fields, zap.String("conflict", "drop"))
+		}
+		missing := "store"
+		if r.RejectMissing {
+			missing = "reject"
+		}
+		// The logger samples equal messages, so each message includes the rule's number.
+		log.Info(fmt.Sprintf("rule %d for idempotency keys", i+1), append(fields, zap.String("missing", missing))...)
+	}
+}

@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/test/kit/wait"
+)
+
+// The rules for keys follow their file. A file with faults changes nothing, and the log has all
+// of them.
+func TestWatchKeyRules(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "rules")
+	write := func(text string) {
+		t.Helper()
+		if err := os.WriteFile(file+"-new", []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Rename(file+"-new", file); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("a key observe")
+	t.Setenv("IDEMPOTENCY_KEYS_FILE", file)
+	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "x-try-* attempt")
+	t.Setenv("UPSTREAM_BROKERS", "a:1")
+	cfg, _, err := config.Load(os.Environ())
+	if err != nil {
+		t.Fatal(err)
+	}
+	core, logs := observer.New(zap.InfoLevel)
+	used := make(chan []keyed.Rule, 10)
+	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
+	defer stop()
+	use := func(r config.KeyRules) { used <- keyRules(r) }
+	go followFiles(ctx, nil, &rulesFile{cfg: &cfg, use: use, page: new(telemetry.Warnings), log: zap.New(core)})
+
+	write("a key on\nb/c key observe")
+	const faults = `IDEMPOTENCY_KEYS_FILE, rule 1: "on" is neither observe nor enforce; IDEMPOTENCY_KEYS_FILE, rule 2: "b/c" can't be the name of a topic; * stands for any characters`
+	wait.Until(t, "the faults are logged", func() bool { return logs.Len() > 0 })
+	if all := logs.All(); len(all) != 1 || all[0].ContextMap()["error"] != faults {
+		t.Fatalf("the log has %v", all)
+	}
+	write("a*,!ab key enforce")
+	select {
+	case got := <-used:
+		if want := (keyed.Rule{Topics: "a*,!ab", By: records.ByKey, Deliveries: "attempt,x-try-*"}); len(got) != 1 || got[0] != want {
+			t.Errorf("the rules are %+v", got)
+		}
+	case <-ctx.Done():
+		t.Fatal("the new rules are not used")
+	}
+	write("\ufeff# new\r\n.* json:id enforce window=7d\r\n")
+	wait.Until(t, "the new rule is logged, with a warning", func() bool {
+		return logs.FilterField(zap.String("window", "7d")).Len() == 1 && logs.FilterMessageSnippet("write *").Len() == 1
+	})
+}
+
+func TestDeliveryHeaders(t *testing.T) {
+	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "try")
+	t.Setenv("UPSTREAM_BROKERS", "a:1")
+	cfg, _, err := config.Load(append(os.Environ(), "IDEMPOTENCY_KEYS=a header:id enforce"))
+	if err != nil || keyConfig(&cfg, zap.NewNop()).Rules[0].Deliveries != "try" {
+		t.Errorf("%+v, %v", cfg.IdempotencyKeys, err)
+	}
+}
+
+func TestEachRuleIsLogged(t *testing.T) {
+	t.Parallel()
+	cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS=a json:id enforce window=1w missing=reject; b header:id observe conflict=drop"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := keyed.Rule{Topics: "a", By: records.ByParts, Parts: "json:id", Window: 7 * 24 * time.Hour, RejectMissing: true}
+	if got := keyRules(cfg.IdempotencyKeys)[0]; got != want {
+		t.Errorf("%+v", got)
+	}
+	core, logs := observer.New(zap.InfoLevel)
+	logKeyRules(cfg.IdempotencyKeys, zap.New(core))
+	for i, want := range []string{
+		"map[missing:reject rule:a json:id enforce window=7d missing=reject window:7d]",
+		"map[conflict:drop missing:store rule:b header:id observe window:1d]",
+	} {
+		if got := fmt.Sprint(logs.All()[i].ContextMap()); got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
+// A registry whose files are wrong stops only the rules that need it, also later ones.
+func TestARegistryThatCanNotBeUsed(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "rules")
+	load := func(rules string) *config.Config {
+		if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		cfg, _, err := config.Load(os.Environ())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &cfg
+	}
+	checkWith(t, "UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS_FILE="+file, "SCHEMA_REGISTRY_URL=https://127.0.0.1:1", "SCHEMA_REGISTRY_TLS_CA_FILE="+file)
+	cfg, warned := load("a key observe"), ""
+	if registry, err := setup.RegistryForRules(cfg, zap.NewNop(), func(text string) { warned = text }); registry != nil || err != nil || !strings.Contains(warned, "TLS_CA_FILE") {
+		t.Errorf("%v, %v, %q", registry, err, warned)
+	}
+	if _, err := setup.RegistryForRules(load("a avro:id enforce"), zap.NewNop(), nil); err == nil {
+		t.Error("a rule with avro: starts")
+	}
+	core, logs := observer.New(zap.InfoLevel)
+	go followFiles(t.Context(), nil, &rulesFile{cfg: cfg, use: func(config.KeyRules) {}, page: new(telemetry.Warnings), log: zap.New(core)})
+	wait.Until(t, "the file is read", func() bool { return logs.Len() > 0 })
+	if got := fmt.Sprint(logs.All()[0].ContextMap()); !strings.Contains(got, "restart Oncegate") {
+		t.Error(got)
+	}
+}

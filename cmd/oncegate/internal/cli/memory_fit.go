@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"syscall"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
+	"github.com/oncegate/oncegate/internal/config"
+)
+
+// loadSettings is config.Load for the proxy on this machine: its defaults follow the memory limit.
+func loadSettings(environ []string) (config.Config, []string, error) {
+	cfg, warnings, err := config.Load(environ)
+	if err == nil {
+		warnings = append(warnings, fitMemory(&cfg, environ, os.DirFS("/"))...)
+	}
+	return cfg, warnings, err
+}
+
+// fitMemory fits cfg to the container's limit, or to GOMEMLIMIT if that is lower. It warns if that fails.
+func fitMemory(cfg *config.Config, environ []string, root fs.FS) (warnings []string) {
+	m := config.Memory{Limit: config.UsableMemory(setup.ContainerMemory(root)), HoldsState: isInMemory(cfg.StateDir)}
+	isOwn := false
+	if own := debug.SetMemoryLimit(-1); os.Getenv("GOMEMLIMIT") != "" && own < math.MaxInt64 && (m.Limit == 0 || own < m.Limit) {
+		m, isOwn = config.Memory{Limit: own}, true
+	}
+	needed := cfg.FitMemory(environ, m)
+	if m.Limit == 0 || needed <= m.Limit {
+		return nil
+	}
+	limit, mebibytes := "the container's memory limit", config.ContainerLimit(needed)
+	if isOwn {
+		limit, mebibytes = "GOMEMLIMIT", int64(math.Ceil(float64(needed)/(1<<20)))
+	}
+	return []string{fmt.Sprintf("Oncegate can run out of memory if all its tables fill up: raise %s to %dMiB, or lower the settings that docs/operating.md adds up", limit, mebibytes)}
+}
+
+// isInMemory reports whether a folder is on a tmpfs, or will be once it is created.
+func isInMemory(dir string) bool {
+	const tmpfs = 0x01021994
+	if dir == "" {
+		return false
+	}
+	var disk syscall.Statfs_t
+	for syscall.Statfs(dir, &disk) != nil && dir != filepath.Dir(dir) {
+		dir = filepath.Dir(dir)
+	}
+	return disk.Type == tmpfs
+}

@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/skipped/inbox"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
+	"github.com/oncegate/oncegate/proxy/keyed"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// conflictWatches has a watch for each rule whose conflicts stay open until somebody decides.
+type conflictWatches struct {
+	cluster  *upstream.Cluster
+	counters *inbox.Counters
+	keys     keyed.Config
+	page     *telemetry.Server
+	running  []conflictWatch
+}
+
+type conflictWatch struct {
+	*telemetry.OpenConflicts
+	terms string // see termsOf
+	stop  context.CancelFunc
+}
+
+// follow sets the rules that apply from now on. Only one goroutine may call it at a time.
+func (all *conflictWatches) follow(ctx context.Context, rules config.KeyRules) {
+	var next []conflictWatch
+	shown := make(map[string]*telemetry.OpenConflicts)
+	for n, r := range rules {
+		if r.KeepsConflictsOpen() {
+			w := all.watchFor(ctx, rules, n)
+			next = append(next, w)
+			shown[w.Rule] = w.OpenConflicts
+		}
+	}
+	for _, old := range all.running {
+		if shown[old.Rule] != old.OpenConflicts {
+			old.stop()
+		}
+	}
+	all.running = next
+	all.page.ShowOpenConflicts(shown)
+}
+
+// watchFor returns the watch of rule n, and starts it if it is new.
+func (all *conflictWatches) watchFor(ctx context.Context, rules config.KeyRules, n int) conflictWatch {
+	r := rules[n]
+	rule := inbox.RuleOf(rules, n, all.keys.Registry)
+	w := conflictWatch{terms: termsOf(rules, n, rule)}
+	var earlier inbox.Count
+	for _, old := range all.running {
+		if old.terms == w.terms {
+			return old
+		}
+		if old.Topics == string(r.Topics) && old.DeadLetter == r.DeadLetter { // a change of the rule must not interrupt the alarm
+			earlier = old.Status().Count
+		}
+	}
+	counter := all.counters.New(rule)
+	w.OpenConflicts = &telemetry.OpenConflicts{
+		Watch:      inbox.NewWatch(counter, earlier),
+		Rule:       keyRules(rules)[n].Name().String(),
+		Topics:     string(r.Topics),
+		DeadLetter: r.DeadLetter,
+		Has:        rule.Has,
+	}
+	ctx, w.stop = context.WithCancel(ctx)
+	go func() {
+		defer counter.Close()
+		if store, ok := all.awaitKafka(ctx, w.terms); ok {
+			w.Run(ctx, store, func(s *inbox.Status) { all.page.NoteCount(w.OpenConflicts, s) })
+		}
+	}()
+	return w
+}
+
+// termsOf returns all that the count of rule n depends on. Only Oncegates that agree in it share a count.
+func termsOf(rules config.KeyRules, n int, rule *inbox.Rule) string {
+	terms := []any{rule.DeadLetter, rule.ID(), rule.Compared(), rule.IDWindow(), rule.Deliveries}
+	for _, r := range rules[:n+1] { // an earlier rule may take some of its topics
+		terms = append(terms, r.Topics)
+	}
+	if rule.NeedsRegistry() {
+		terms = append(terms, identity.Addresses(rule.Registry))
+	}
+	return fmt.Sprintf("%q", terms)
+}
+
+// awaitKafka returns a rule's entry in the shared store, or nil without one. ok is false if nothing can be counted.
+func (all *conflictWatches) awaitKafka(ctx context.Context, terms string) (_ inbox.Store, ok bool) {
+	select {
+	case <-all.cluster.Ready():
+	case <-ctx.Done():
+	}
+	for ctx.Err() == nil && !all.cluster.Guarded() { // without a login, no letter is written either, and a notice says so
+		if all.keys.Store == nil {
+			return nil, true
+		}
+		// Two clusters with the same names may share a store.
+		const withClusterID = 4
+		resp, err := kafkalog.AskAny(ctx, all.cluster, &kmsg.MetadataRequest{Version: withClusterID, Topics: []kmsg.MetadataRequestTopic{}}, false)
+		if err == nil {
+			clusterID := cmp.Or(resp.(*kmsg.MetadataResponse).ClusterID, new(string))
+			digest := sha256.Sum256([]byte(*clusterID + terms))
+			return redisstore.OpenConflictsOf(all.keys.Store, fmt.Sprintf("%x", digest[:16])), true
+		}
+		time.Sleep(time.Second)
+	}
+	return nil, false
+}

@@ -1,0 +1,42 @@
+package cli
+
+import (
+	"os"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/inject"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/report/notice"
+)
+
+// podWarnings is the variable that holds the injector's warnings about the pod, one on each line. Every
+// injected sidecar has it, even if it is empty.
+const podWarnings = "POD_WARNINGS"
+
+// warnOfPod repeats the injector's warnings in the log and on the status page.
+func warnOfPod(page *telemetry.Warnings, log *zap.Logger) {
+	for line := range strings.Lines(os.Getenv(podWarnings)) {
+		// The injector can't read files and Secrets, so two warnings are left to warnOfOwnIDs and fitMemory.
+		line = strings.TrimSpace(line)
+		if line == "" || strings.Contains(line, inject.OwnIDs) || strings.Contains(line, inject.LowMemory) {
+			continue
+		}
+		warn(page, log, "pod: "+line, telemetry.Warning{Kind: notice.PodWarned, Detail: line, IsHarmless: !strings.Contains(line, inject.NoEffect)})
+	}
+}
+
+// warnOfOwnIDs warns while an injected sidecar enforces rules without a shared store. The other
+// pods then don't know its ids.
+func warnOfOwnIDs(cfg *config.Config, rules config.KeyRules, page *telemetry.Warnings, log *zap.Logger) {
+	const cause = "own ids"
+	_, injected := os.LookupEnv(podWarnings)
+	enforces := rules.Enforces()
+	if !injected || !enforces || usesStore(cfg) {
+		page.End(cause)
+		return
+	}
+	warn(page, log, cause, telemetry.Warning{Kind: notice.IDsOfOnePod})
+}

@@ -1,0 +1,52 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
+	"github.com/oncegate/oncegate/test/kit/wait"
+)
+
+// The command is pasted into a shell that has none of Oncegate's settings.
+func TestTheCommandOnThePageWorksWithTLS(t *testing.T) {
+	k := startSecured(t, kfake.NumBrokers(1))
+	settings := k.settings("UPSTREAM_SASL_PASSWORD=", "UPSTREAM_SASL_PASSWORD_FILE="+fileWith(t, "private"),
+		"IDEMPOTENCY_KEYS=payments json:id enforce compare=json:amount dead-letter=orders precaution=on")
+	checkWith(t, settings...)
+	listen := gateBefore(t, k.addr, settings...)
+	gate := auditProducer(t, listen)
+	produceForAudit(t, gate, "payments", sentPayment("a", "1", 5, 0))
+	produceForAudit(t, gate, "payments", sentPayment("a", "2", 6, 1))
+	expectCommand(t, "find --topic payments --id a", 0, "1 missing")
+
+	var state struct{ Rules []telemetry.Rule }
+	wait.Until(t, "the page has a command", func() bool {
+		resp, err := http.Get(fmt.Sprintf("http://127.0.0.1:%d/api/state", netip.MustParseAddrPort(listen).Port()+3))
+		if err != nil {
+			return false
+		}
+		defer resp.Body.Close()
+		return json.NewDecoder(resp.Body).Decode(&state) == nil && len(state.Rules[0].DeadLetters.Restore) > 0
+	})
+	prefix, command, _ := strings.Cut(state.Rules[0].DeadLetters.Restore[0], " oncegate ")
+	variables, err := exec.Command("sh", "-c", `printf '%s\n' `+prefix).Output()
+	if err != nil || strings.Contains(prefix, "=private") || !strings.Contains(prefix, "precaution=on") {
+		t.Fatalf("%s: %v", prefix, err)
+	}
+	for _, setting := range settings {
+		name, _, _ := strings.Cut(setting, "=")
+		t.Setenv(name, "")
+	}
+	checkWith(t, strings.Split(strings.TrimSpace(string(variables)), "\n")...)
+	// The shell has not kept the settings, so the next command needs them in front, too.
+	expectCommand(t, command, 0, prefix+" oncegate restore", "--letter ", "would be put back into payments: 1\n")
+	expectCommand(t, strings.Replace(command, "--dry-run", "--id a", 1), 0, "put back into payments: 1\n", "!would")
+}

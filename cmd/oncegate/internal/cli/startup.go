@@ -1,0 +1,104 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/store/redisstore"
+	"github.com/oncegate/oncegate/proxy/keyed"
+)
+
+// startedFile is a file in STATE_DIR that records that a startup probe has succeeded. It holds the
+// pod's UID, because a volume may outlive its pod.
+const startedFile = "started"
+
+// startup serves /readyz?startup, the startup probe of a sidecar or a gateway. Its first success needs
+// that of /readyz, and the shared store if writes would wait for it. A rollout then ends an old pod,
+// so a pod with a wrong address or password must never get that far.
+//
+// After that it always succeeds, also in later processes of this pod. Kubernetes repeats the probe
+// after each restart of the sidecar, and keeps the pod out of its Service until it succeeds. But the
+// application is running by then, and may have work that needs no Kafka.
+type startup struct {
+	admin   http.Handler
+	file    string // empty without STATE_DIR
+	pod     string // the UID
+	started atomic.Bool
+	log     *zap.Logger
+
+	store    *redisstore.Store // nil if there is none, or if writes go on without it
+	enforces atomic.Bool       // one of the current rules
+}
+
+// withStartup adds the startup probe to the routes of admin.
+func withStartup(admin http.Handler, cfg *config.Config, keys *keyed.Config, log *zap.Logger) *startup {
+	s := &startup{admin: admin, pod: os.Getenv("POD_UID"), log: log}
+	if !keys.Forward {
+		s.store = keys.Store
+	}
+	s.follow(cfg.IdempotencyKeys)
+	if cfg.StateDir != "" {
+		s.file = filepath.Join(cfg.StateDir, startedFile)
+		pod, err := os.ReadFile(s.file)
+		s.started.Store(err == nil && string(pod) == s.pod)
+	}
+	return s
+}
+
+// follow is called when the rules have changed.
+func (s *startup) follow(rules config.KeyRules) { s.enforces.Store(rules.Enforces()) }
+
+func (s *startup) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case r.URL.Path != "/readyz" || r.Method != http.MethodGet || !r.URL.Query().Has("startup"):
+		s.admin.ServeHTTP(w, r)
+	case s.started.Load():
+		fmt.Fprintln(w, "started")
+	default:
+		s.serveFirst(w, r)
+	}
+}
+
+// serveFirst answers until the first success. It does not wait for ids that are read from a topic, which can take long, or
+// for a dead-letter topic.
+func (s *startup) serveFirst(w http.ResponseWriter, r *http.Request) {
+	if s.store != nil && s.enforces.Load() {
+		if why := redisstore.WhyUnusable(s.store); why != "" {
+			http.Error(w, "not ready: an enforced rule needs IDEMPOTENCY_STORE, but "+why, http.StatusServiceUnavailable)
+			return
+		}
+	}
+	// The response is small, so it is sent only when this handler returns.
+	resp := &statusWriter{w, http.StatusOK}
+	s.admin.ServeHTTP(resp, r)
+	if resp.status == http.StatusOK {
+		s.remember()
+	}
+}
+
+func (s *startup) remember() {
+	if s.started.Swap(true) || s.file == "" {
+		return
+	}
+	if err := os.WriteFile(s.file, []byte(s.pod), 0o600); err != nil {
+		notice.StartNotNoted.Log(s.log, zap.Error(err))
+	}
+}
+
+// statusWriter records the status of a response.
+type statusWriter struct {
+	http.ResponseWriter
+	status int
+}
+
+func (w *statusWriter) WriteHeader(status int) {
+	w.status = status
+	w.ResponseWriter.WriteHeader(status)
+}
