@@ -9,14 +9,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"runtime/debug"
-
-	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/scan"
+	"github.com/oncegate/oncegate/internal/config"
 )
 
 // The exit codes of oncegate audit.
@@ -29,8 +27,8 @@ const (
 )
 
 // Audit looks for duplicates, gaps and reordering in a topic, or for its id.
-func Audit(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	f, err := parseAuditFlags(args, stderr)
+func Audit(ctx context.Context, env config.Environ, args []string, stdout, stderr io.Writer) int {
+	f, err := parseAuditFlags(env, args, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return auditClean
 	}
@@ -81,7 +79,7 @@ func printAuditJSON(stdout io.Writer, v any) error {
 
 func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_ *scan.Result, err error) {
 	if id := f.options.Identity; id != nil && id.NeedsRegistry() {
-		f.options.Registry, err = setup.RegistryFromEnv(os.Environ(), zap.NewNop())
+		f.options.Registry, err = setup.RegistryFromEnv(f.env)
 		if err != nil {
 			return nil, err
 		}

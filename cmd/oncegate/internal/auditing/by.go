@@ -3,7 +3,6 @@ package auditing
 import (
 	"errors"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
@@ -98,7 +97,7 @@ func (f *auditFlags) parseDeliveries(names string) error {
 		return errors.New("--delivery-headers needs --by header:NAME or another identity, or --suggest")
 	case readsIDs && names == "":
 		from = "IDEMPOTENCY_DELIVERY_HEADERS"
-		names = input.Unquote(os.Getenv(from))
+		names = input.Unquote(f.env.Get(from))
 	}
 	if err := f.options.Deliveries.UnmarshalText([]byte(names)); err != nil {
 		return fmt.Errorf("%s: %w", from, err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -25,7 +24,7 @@ import (
 // readConnection reads the settings for connections to brokers. Errors in other settings are
 // ignored.
 func (f *auditFlags) readConnection(stderr io.Writer) error {
-	cfg, warnings, err := config.Load(connectionVariables(f.cluster.Environ()))
+	cfg, warnings, err := config.Load(f.cluster.Override(f.env).Only(isForConnections))
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "oncegate audit:", w)
 	}
@@ -55,18 +54,13 @@ func (f *auditFlags) namesOtherBrokers() bool {
 	if err != nil || f.cluster.BrokersBy != "brokers" || f.cluster.Properties != "" || protocol != "" && protocol != "PLAINTEXT" {
 		return false
 	}
-	own, _, _ := config.Load(connectionVariables(os.Environ()))
+	own, _, _ := config.Load(f.env.Only(isForConnections))
 	return !slices.ContainsFunc(named, func(addr string) bool { return slices.Contains(own.UpstreamBrokers, addr) })
 }
 
-// connectionVariables removes from environ all variables that don't say how to reach the brokers.
-func connectionVariables(environ []string) []string {
-	return slices.DeleteFunc(environ, func(variable string) bool { return !isForConnections(variable) })
-}
-
-// isForConnections reports whether NAME=value says how to reach the brokers.
-func isForConnections(variable string) bool {
-	switch name, _, _ := strings.Cut(variable, "="); name {
+// isForConnections reports whether a variable says how to reach the brokers.
+func isForConnections(name string) bool {
+	switch name {
 	case "AWS_REGION", "HOME":
 		return true
 	case "UPSTREAM_GIVE_UP", "UPSTREAM_REFRESH", "UPSTREAM_IDEMPOTENCE", "UPSTREAM_AMBIGUOUS":

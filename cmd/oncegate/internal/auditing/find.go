@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/find"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/printable"
 )
 
@@ -52,8 +53,8 @@ type findFlags struct {
 }
 
 // Find shows the stored copies and the dead letters that have some ids.
-func Find(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	f, err := parseFindFlags(args, stderr)
+func Find(ctx context.Context, env config.Environ, args []string, stdout, stderr io.Writer) int {
+	f, err := parseFindFlags(env, args, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return findFound
 	}
@@ -98,8 +99,8 @@ func (f *findFlags) print(stdout io.Writer, report *find.Report) error {
 	return err
 }
 
-func parseFindFlags(args []string, stderr io.Writer) (_ *findFlags, err error) {
-	f := new(findFlags)
+func parseFindFlags(env config.Environ, args []string, stderr io.Writer) (_ *findFlags, err error) {
+	f := &findFlags{target: target{env: env}}
 	set := flag.NewFlagSet("oncegate find", flag.ContinueOnError)
 	f.addTo(set)
 	set.StringVar(&f.topic, "topic", "", "the `topic` that the messages were sent to")
@@ -113,7 +114,7 @@ func parseFindFlags(args []string, stderr io.Writer) (_ *findFlags, err error) {
 	if err := f.complete(set); err != nil {
 		return nil, err
 	}
-	f.rule, err = ruleOf(f.topic)
+	f.rule, err = ruleOf(f.env, f.topic)
 	switch {
 	case f.ids == nil:
 		return nil, errors.New("--id is missing")

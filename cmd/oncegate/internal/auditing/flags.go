@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/scan"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -45,6 +46,7 @@ Avro needs SCHEMA_REGISTRY_URL. No content of a record is printed.
 `
 
 type auditFlags struct {
+	env       config.Environ
 	cluster   setup.ClusterFlags
 	up        upstream.Config
 	unusable  error // the errors in up; they only matter if the brokers need these settings
@@ -79,8 +81,8 @@ func parseOrHelp(set *flag.FlagSet, args []string, usage string, stderr io.Write
 	return err
 }
 
-func parseAuditFlags(args []string, stderr io.Writer) (*auditFlags, error) {
-	f := &auditFlags{failOn: make(map[scan.FindingKind]bool)}
+func parseAuditFlags(env config.Environ, args []string, stderr io.Writer) (*auditFlags, error) {
+	f := &auditFlags{env: env, failOn: make(map[scan.FindingKind]bool)}
 	f.options.Memory = defaultMemory
 	set := flag.NewFlagSet("oncegate audit", flag.ContinueOnError)
 	f.cluster.AddTo(set, "")

@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -84,8 +85,8 @@ type restoreFlags struct {
 }
 
 // Restore puts messages from a dead-letter topic back.
-func Restore(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	f, err := parseRestoreFlags(args, stderr)
+func Restore(ctx context.Context, env config.Environ, args []string, stdout, stderr io.Writer) int {
+	f, err := parseRestoreFlags(env, args, stderr)
 	if errors.Is(err, flag.ErrHelp) {
 		return restoreDone
 	}
@@ -152,8 +153,8 @@ func (f *restoreFlags) run(ctx context.Context, stdout, stderr io.Writer) (isUns
 	return result.IsUnsure(), nil
 }
 
-func parseRestoreFlags(args []string, stderr io.Writer) (*restoreFlags, error) {
-	f := new(restoreFlags)
+func parseRestoreFlags(env config.Environ, args []string, stderr io.Writer) (*restoreFlags, error) {
+	f := &restoreFlags{target: target{env: env}}
 	set := flag.NewFlagSet("oncegate restore", flag.ContinueOnError)
 	f.addTo(set)
 	set.StringVar(&f.topic, "topic", "", "the `topic` whose messages are put back")

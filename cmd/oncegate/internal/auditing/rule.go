@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +20,7 @@ func (t *target) compares() bool { return t.rule != nil && t.rule.Compare != "" 
 // readRule reads the topic's rule, and takes the dead-letter topic from it unless a flag names one. --by and --all can do
 // without the rule.
 func (f *restoreFlags) readRule(stderr io.Writer) (err error) {
-	f.rule, err = ruleOf(f.topic)
+	f.rule, err = ruleOf(f.env, f.topic)
 	mode := f.mode()
 	switch {
 	case err != nil && mode != "":
@@ -41,16 +39,14 @@ func (f *restoreFlags) readRule(stderr io.Writer) (err error) {
 }
 
 // ruleOf returns the rule that applies to a topic, or nil. Errors in settings that rules don't depend on are ignored.
-func ruleOf(topic string) (*config.KeyRule, error) {
+func ruleOf(env config.Environ, topic string) (*config.KeyRule, error) {
 	// The status page prints its command with IDEMPOTENCY_KEYS before it. That must also work where the file is named.
-	hasRules, hasFile := os.Getenv("IDEMPOTENCY_KEYS") != "", os.Getenv("IDEMPOTENCY_KEYS_FILE") != ""
+	hasRules, hasFile := env.Get("IDEMPOTENCY_KEYS") != "", env.Get("IDEMPOTENCY_KEYS_FILE") != ""
 	if !hasRules && !hasFile {
 		return nil, nil
 	}
-	environ := slices.DeleteFunc(os.Environ(), func(variable string) bool {
-		return !isForRules(variable) || hasRules && strings.HasPrefix(variable, "IDEMPOTENCY_KEYS_FILE=")
-	})
-	cfg, _, err := config.Load(append(environ, "UPSTREAM_BROKERS=unused:9092")) // no settings are valid without brokers
+	env = env.Only(func(name string) bool { return isForRules(name) && !(hasRules && name == "IDEMPOTENCY_KEYS_FILE") })
+	cfg, _, err := config.Load(env.With("UPSTREAM_BROKERS=unused:9092")) // no settings are valid without brokers
 	if err != nil {
 		return nil, err
 	}
@@ -65,9 +61,9 @@ func ruleOf(topic string) (*config.KeyRule, error) {
 	return r, nil
 }
 
-// isForRules reports whether NAME=value has rules, or a setting that they depend on.
-func isForRules(variable string) bool {
-	switch name, _, _ := strings.Cut(variable, "="); name {
+// isForRules reports whether a variable has rules, or a setting that they depend on.
+func isForRules(name string) bool {
+	switch name {
 	case "IDEMPOTENCY_KEYS", "IDEMPOTENCY_KEYS_FILE", "IDEMPOTENCY_WINDOW", "IDEMPOTENCY_DELIVERY_HEADERS":
 		return true
 	default:
@@ -76,8 +72,8 @@ func isForRules(variable string) bool {
 }
 
 // defaultWindow returns IDEMPOTENCY_WINDOW, or its default.
-func defaultWindow() (window time.Duration, err error) {
-	if text := input.Clean(os.Getenv("IDEMPOTENCY_WINDOW")); text != "" {
+func defaultWindow(env config.Environ) (window time.Duration, err error) {
+	if text := input.Clean(env.Get("IDEMPOTENCY_WINDOW")); text != "" {
 		window, err = input.Duration(text)
 		if err != nil {
 			return 0, fmt.Errorf("IDEMPOTENCY_WINDOW=%q: %w", text, err)

@@ -6,14 +6,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"runtime/debug"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
@@ -54,7 +52,7 @@ func (f *auditFlags) checkSuggest(set *flag.FlagSet) (err error) {
 		}
 	}
 	if f.options.Window <= 0 {
-		f.options.Window, err = defaultWindow()
+		f.options.Window, err = defaultWindow(f.env)
 	}
 	return err
 }
@@ -75,7 +73,7 @@ func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (c
 		return auditFailed, err
 	}
 	o := suggest.Options{Records: f.sample, Memory: f.options.Memory, Deliveries: f.options.Deliveries}
-	o.Registry, err = setup.RegistryFromEnv(os.Environ(), zap.NewNop())
+	o.Registry, err = setup.RegistryFromEnv(f.env)
 	if err != nil { // the topics may not need it
 		fmt.Fprintf(stderr, "oncegate audit: Avro is not read: %v\n", err)
 	} else if o.Registry != nil {

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"go.uber.org/zap"
@@ -24,6 +23,7 @@ import (
 // target says which messages oncegate find or oncegate restore is about. Both read it in the same way, so the command
 // that find prints puts back what it has shown.
 type target struct {
+	env               config.Environ
 	cluster           setup.ClusterFlags
 	deadLetter, topic string
 	by                *identity.Identity // may be nil
@@ -83,7 +83,7 @@ func (t *target) identity() *identity.Identity {
 
 // connection reads the settings for connections to brokers. Errors in other settings are ignored.
 func (t *target) connection(verb string, stderr io.Writer) (upstream.Config, error) {
-	cfg, warnings, err := config.Load(connectionVariables(t.cluster.Environ()))
+	cfg, warnings, err := config.Load(t.cluster.Override(t.env).Only(isForConnections))
 	for _, w := range warnings {
 		fmt.Fprintf(stderr, "oncegate %s: %s\n", verb, w)
 	}
@@ -91,7 +91,7 @@ func (t *target) connection(verb string, stderr io.Writer) (upstream.Config, err
 	if err != nil {
 		return up, err
 	}
-	t.commands = command.ForTool(&cfg, t.cluster.Brokers, t.cluster.Properties)
+	t.commands = command.ForTool(t.env, &cfg, t.cluster.Brokers, t.cluster.Properties)
 	return up, up.Check()
 }
 
@@ -101,7 +101,7 @@ func (t *target) registry() (*identity.Registry, error) {
 	if !idNeeds && !(t.compares() && t.rule.NeedsRegistry()) {
 		return nil, nil
 	}
-	registry, err := setup.RegistryFromEnv(os.Environ(), zap.NewNop())
+	registry, err := setup.RegistryFromEnv(t.env)
 	if err == nil && registry == nil { // a rule that needs one is not read without it
 		err = fmt.Errorf("--by %s needs SCHEMA_REGISTRY_URL, the address of the Schema Registry", t.by)
 	}
@@ -115,13 +115,13 @@ func (t *target) newJob(registry *identity.Registry) (job *restore.Job, err erro
 		return job, nil
 	}
 	job.By = &records.Identity{By: records.ByParts, Parts: t.identity().String(), Topic: t.topic, Registry: registry}
-	if err := job.By.Deliveries.UnmarshalText([]byte(input.Unquote(os.Getenv("IDEMPOTENCY_DELIVERY_HEADERS")))); err != nil {
+	if err := job.By.Deliveries.UnmarshalText([]byte(input.Unquote(t.env.Get("IDEMPOTENCY_DELIVERY_HEADERS")))); err != nil {
 		return nil, fmt.Errorf("IDEMPOTENCY_DELIVERY_HEADERS: %w", err)
 	}
 	if t.rule != nil {
 		job.Follow(*t.rule)
 	} else {
-		job.Window, err = defaultWindow()
+		job.Window, err = defaultWindow(t.env)
 	}
 	if t.compares() {
 		job.Rule = restore.IdentityOf(job.Inbox, t.topic)

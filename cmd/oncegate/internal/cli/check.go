@@ -49,9 +49,9 @@ Exit code 0: ready; 1: not ready; 2: the command could not run.
 `
 
 // runCheck checks a running Oncegate, or the Kafka cluster that Oncegate will use.
-func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+func runCheck(ctx context.Context, env config.Environ, args []string, stdout, stderr io.Writer) int {
 	if len(args) == 0 {
-		return checkRunning(ctx, false, stdout, stderr)
+		return checkRunning(ctx, env, false, stdout, stderr)
 	}
 	set := flag.NewFlagSet("oncegate check", flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are printed below
@@ -77,15 +77,15 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 	case err == nil && *live && (kafka || set.NFlag() > 1):
 		err = errors.New("--live asks a running Oncegate, and takes no other argument")
 	case err == nil && *live:
-		return runProbe(ctx, "/livez", "alive", stdout, stderr)
+		return runProbe(ctx, env, "/livez", "alive", stdout, stderr)
 	case err == nil && *started && (kafka || set.NFlag() > 1):
 		err = errors.New("--startup asks a running Oncegate, and takes no other argument")
 	case err == nil && *started:
-		return runProbe(ctx, "/readyz?startup", "started", stdout, stderr)
+		return runProbe(ctx, env, "/readyz?startup", "started", stdout, stderr)
 	case err == nil && *strict && !kafka && set.NFlag() > 1:
 		err = errors.New("without kafka before it, --strict asks a running Oncegate, and takes no other argument")
 	case err == nil && *strict && !kafka:
-		return checkRunning(ctx, true, stdout, stderr)
+		return checkRunning(ctx, env, true, stdout, stderr)
 	case err == nil && !kafka:
 		err = fmt.Errorf("%s needs kafka before it", strings.Split(args[0], "=")[0])
 	}
@@ -93,7 +93,7 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 		fmt.Fprintf(stderr, "oncegate check: %v\n'oncegate check -h' says how to use it\n", err)
 		return 2
 	}
-	report := checkKafka(ctx, &cluster, *strict)
+	report := checkKafka(ctx, env, &cluster, *strict)
 	if *asJSON {
 		out := json.NewEncoder(stdout)
 		out.SetIndent("", "  ")
@@ -114,9 +114,9 @@ func runCheck(ctx context.Context, args []string, stdout, stderr io.Writer) int 
 
 // checkKafka checks the settings, and then everything that they name: files, the Kafka cluster, the
 // shared store, ports and STATE_DIR.
-func checkKafka(ctx context.Context, cluster *setup.ClusterFlags, isStrict bool) *check.Report {
-	report, environ := check.New(), cluster.Environ()
-	cfg, warnings, err := loadSettings(environ)
+func checkKafka(ctx context.Context, env config.Environ, cluster *setup.ClusterFlags, isStrict bool) *check.Report {
+	report := check.New()
+	cfg, warnings, err := loadSettings(cluster.Override(env))
 	for _, w := range warnings {
 		if !slices.Contains(cfg.IdempotencyKeys.Warnings(), w) { // these are checked below
 			report.Note(w, "")
@@ -143,7 +143,7 @@ func checkKafka(ctx context.Context, cluster *setup.ClusterFlags, isStrict bool)
 	if up := setup.Upstream(&cfg, zap.NewNop()); up.Check() == nil {
 		plan := planOf(&cfg, report)
 		plan.ReadsAll = isStrict
-		plan.Commands = command.ForTool(&cfg, cluster.Brokers, cluster.Properties)
+		plan.Commands = command.ForTool(env, &cfg, cluster.Brokers, cluster.Properties)
 		if plan.Registry != nil {
 			defer plan.Registry.Close()
 		}
@@ -154,7 +154,7 @@ func checkKafka(ctx context.Context, cluster *setup.ClusterFlags, isStrict bool)
 		checkStore(ctx, &cfg, report)
 	}
 	machine := machineOf(&cfg)
-	machine.DefaultPorts = !slices.ContainsFunc(environ, namesPorts)
+	machine.DefaultPorts = !slices.ContainsFunc(env, namesPorts)
 	report.Machine(ctx, machine)
 	return report
 }

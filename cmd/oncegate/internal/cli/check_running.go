@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
 	"github.com/oncegate/oncegate/internal/config"
@@ -16,12 +15,11 @@ import (
 // checkRunning asks a running Oncegate with the same environment whether it is ready. It prints the
 // problems that keep producers from writing. Probes rely on the exit code, so these problems change
 // it only if strict is set. The same holds for a setting or file that has become invalid since the start.
-func checkRunning(ctx context.Context, strict bool, stdout, stderr io.Writer) int {
-	environ := []string{"ADMIN_ADDRESS=" + os.Getenv("ADMIN_ADDRESS")}
-	if strict {
-		environ = os.Environ()
+func checkRunning(ctx context.Context, env config.Environ, strict bool, stdout, stderr io.Writer) int {
+	if !strict {
+		env = config.Environ{"ADMIN_ADDRESS=" + env.Get("ADMIN_ADDRESS")}
 	}
-	cfg, _, err := config.Load(append(environ, "UPSTREAM_BROKERS=unused:1"))
+	cfg, _, err := config.Load(env.With("UPSTREAM_BROKERS=unused:1"))
 	if err != nil && (strict || cfg.AdminAddress == "") {
 		fmt.Fprintf(stderr, "oncegate: %v\n", err)
 		return 2

@@ -13,6 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/auditing"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
 )
 
@@ -51,7 +52,7 @@ The page at http://127.0.0.1:9191/ then shows what is protected. The main variab
 `
 
 // Run runs a command, and returns its exit code.
-func Run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+func Run(ctx context.Context, env config.Environ, args []string, stdout, stderr io.Writer) int {
 	args = commandFirst(args)
 	switch args[0] {
 	case "protocol", "version": // these take no arguments
@@ -65,21 +66,21 @@ func Run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	switch args[0] {
 	case "serve":
-		return runServeWith(ctx, args[1:], stdout, stderr)
+		return runServeWith(ctx, env, args[1:], stdout, stderr)
 	case "config":
-		return runConfig(ctx, args[1:], stdout, stderr)
+		return runConfig(ctx, env, args[1:], stdout, stderr)
 	case "check":
-		return runCheck(ctx, args[1:], stdout, stderr)
+		return runCheck(ctx, env, args[1:], stdout, stderr)
 	case "demo":
 		return runDemo(ctx, args[1:], stdout, stderr)
 	case "audit":
-		return auditing.Audit(ctx, args[1:], stdout, stderr)
+		return auditing.Audit(ctx, env, args[1:], stdout, stderr)
 	case "find":
-		return auditing.Find(ctx, args[1:], stdout, stderr)
+		return auditing.Find(ctx, env, args[1:], stdout, stderr)
 	case "restore":
-		return auditing.Restore(ctx, args[1:], stdout, stderr)
+		return auditing.Restore(ctx, env, args[1:], stdout, stderr)
 	case "inject":
-		return runInject(ctx, args[1:], stdout, stderr)
+		return runInject(ctx, env, args[1:], stdout, stderr)
 	case "redirect":
 		return runRedirect(args[1:], stdout, stderr)
 	case "protocol":
@@ -118,11 +119,11 @@ func runHelp(ctx context.Context, args []string, stdout io.Writer) int {
 		fmt.Fprint(stdout, usage)
 		return 0
 	}
-	return Run(ctx, []string{args[0], "-h"}, stdout, stdout)
+	return Run(ctx, nil, []string{args[0], "-h"}, stdout, stdout)
 }
 
 // runServeWith runs the proxy with the flags that name a cluster.
-func runServeWith(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+func runServeWith(ctx context.Context, env config.Environ, args []string, stdout, stderr io.Writer) int {
 	var cluster setup.ClusterFlags
 	set := cluster.AsFlagSet()
 	err := input.ParseFlags(set, args)
@@ -136,7 +137,7 @@ func runServeWith(ctx context.Context, args []string, stdout, stderr io.Writer) 
 	case set.NArg() > 0:
 		return refuseArgument("serve", set.Arg(0), stderr)
 	}
-	return runServe(ctx, cluster.Environ(), stderr)
+	return runServe(ctx, env, &cluster, stderr)
 }
 
 // refuseArgument prints that a command takes no arguments, and returns the exit code.

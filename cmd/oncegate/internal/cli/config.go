@@ -23,7 +23,7 @@ Exit code 0: the settings can be used; 2: they can't.
 `
 
 // runConfig prints each setting and where its value comes from.
-func runConfig(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+func runConfig(ctx context.Context, env config.Environ, args []string, stdout, stderr io.Writer) int {
 	set := flag.NewFlagSet("oncegate config", flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are printed below
 	asEnv := set.Bool("env", false, "print a line NAME=value for each setting; nothing if the settings have errors")
@@ -41,13 +41,13 @@ func runConfig(ctx context.Context, args []string, stdout, stderr io.Writer) int
 	case set.NArg() > 0:
 		return refuseArgument("config", set.Arg(0), stderr)
 	}
-	cfg, warnings, err := loadWithFiles()
+	cfg, warnings, err := loadWithFiles(env)
 	if *startup > 0 {
 		ctx, cancel := context.WithTimeout(ctx, *startup)
 		defer cancel()
-		for err != nil && filesMayHelp() && ctx.Err() == nil {
+		for err != nil && filesMayHelp(env) && ctx.Err() == nil {
 			time.Sleep(250 * time.Millisecond)
-			cfg, warnings, err = loadWithFiles()
+			cfg, warnings, err = loadWithFiles(env)
 		}
 		if err == nil {
 			err = tryStateDir(cfg.StateDir)
@@ -55,9 +55,9 @@ func runConfig(ctx context.Context, args []string, stdout, stderr io.Writer) int
 	}
 	switch {
 	case !*asEnv:
-		fmt.Fprint(stdout, cfg.Values(os.Environ()))
+		fmt.Fprint(stdout, cfg.Values(env))
 	case err == nil:
-		fmt.Fprint(stdout, cfg.Env(os.Environ()))
+		fmt.Fprint(stdout, cfg.Env(env))
 	}
 	for _, w := range warnings {
 		fmt.Fprintln(stderr, "oncegate:", w)
@@ -70,8 +70,8 @@ func runConfig(ctx context.Context, args []string, stdout, stderr io.Writer) int
 }
 
 // loadWithFiles loads the settings, and reads the files that they name.
-func loadWithFiles() (cfg config.Config, warnings []string, err error) {
-	cfg, warnings, err = loadSettings(os.Environ())
+func loadWithFiles(env config.Environ) (cfg config.Config, warnings []string, err error) {
+	cfg, warnings, err = loadSettings(env)
 	if err != nil {
 		return cfg, warnings, err
 	}
@@ -89,9 +89,9 @@ func loadWithFiles() (cfg config.Config, warnings []string, err error) {
 }
 
 // filesMayHelp reports whether the settings could be used with the right files.
-func filesMayHelp() bool {
+func filesMayHelp(env config.Environ) bool {
 	given := make(map[string]string)
-	for _, variable := range os.Environ() {
+	for _, variable := range env {
 		name, value, _ := strings.Cut(variable, "=")
 		given[name] = value
 	}

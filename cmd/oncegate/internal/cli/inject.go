@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"go.uber.org/zap"
@@ -27,8 +26,8 @@ is kept.
 
 // runInject serves until ctx ends. It returns the exit code: 2 if the flags are
 // wrong.
-func runInject(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	c, err := parseInjectFlags(args, stdout)
+func runInject(ctx context.Context, env config.Environ, args []string, stdout, stderr io.Writer) int {
+	c, err := parseInjectFlags(env, args, stdout)
 	if errors.Is(err, flag.ErrHelp) {
 		return 0
 	}
@@ -45,7 +44,8 @@ func runInject(ctx context.Context, args []string, stdout, stderr io.Writer) int
 	return 0
 }
 
-func parseInjectFlags(args []string, stdout io.Writer) (c inject.Config, err error) {
+func parseInjectFlags(env config.Environ, args []string, stdout io.Writer) (c inject.Config, err error) {
+	c.Getenv = env.Get
 	set := flag.NewFlagSet("oncegate inject", flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are returned
 	set.StringVar(&c.Listen, "listen", ":8443", "the `address` host:port to serve HTTPS on")
@@ -82,7 +82,7 @@ func parseInjectFlags(args []string, stdout io.Writer) (c inject.Config, err err
 		return c, err
 	}
 	// This is not a flag, because the chart also runs earlier injectors, which refuse unknown flags.
-	second := os.Getenv("UPGRADE_ADDRESS")
+	second := env.Get("UPGRADE_ADDRESS")
 	if second != "" {
 		c.UpgradeListen, err = httpsAddress("UPGRADE_ADDRESS", second)
 		if err != nil {

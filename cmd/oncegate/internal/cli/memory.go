@@ -2,7 +2,6 @@ package cli
 
 import (
 	"io/fs"
-	"os"
 	"runtime/debug"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
@@ -12,9 +11,9 @@ import (
 // limitMemory tells the garbage collector the container's memory limit, so that it
 // works harder before the kernel kills the process. GOMEMLIMIT has priority.
 // It returns the limit in bytes, or 0 if it set none.
-func limitMemory(root fs.FS) int64 {
+func limitMemory(env config.Environ, root fs.FS) int64 {
 	limit := setup.ContainerMemory(root)
-	if limit == 0 || os.Getenv("GOMEMLIMIT") != "" {
+	if limit == 0 || env.Get("GOMEMLIMIT") != "" {
 		return 0
 	}
 	limit = config.UsableMemory(limit)
@@ -28,8 +27,8 @@ const maxGarbageForIDs = 32 << 20
 // limitGarbage makes the garbage collector run earlier if ids take much memory. By default it waits
 // until there is as much garbage as memory in use, so each id would take twice its size. GOGC has
 // priority.
-func limitGarbage(idBytes int64) {
-	if idBytes > 2*maxGarbageForIDs && os.Getenv("GOGC") == "" {
+func limitGarbage(env config.Environ, idBytes int64) {
+	if idBytes > 2*maxGarbageForIDs && env.Get("GOGC") == "" {
 		debug.SetGCPercent(int(max(10, 100*maxGarbageForIDs/idBytes)))
 	}
 }

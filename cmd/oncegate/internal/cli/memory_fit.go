@@ -14,22 +14,22 @@ import (
 )
 
 // loadSettings is config.Load for the proxy on this machine: its defaults follow the memory limit.
-func loadSettings(environ []string) (config.Config, []string, error) {
-	cfg, warnings, err := config.Load(environ)
+func loadSettings(env config.Environ) (config.Config, []string, error) {
+	cfg, warnings, err := config.Load(env)
 	if err == nil {
-		warnings = append(warnings, fitMemory(&cfg, environ, os.DirFS("/"))...)
+		warnings = append(warnings, fitMemory(&cfg, env, os.DirFS("/"))...)
 	}
 	return cfg, warnings, err
 }
 
 // fitMemory fits cfg to the container's limit, or to GOMEMLIMIT if that is lower. It warns if that fails.
-func fitMemory(cfg *config.Config, environ []string, root fs.FS) (warnings []string) {
+func fitMemory(cfg *config.Config, env config.Environ, root fs.FS) (warnings []string) {
 	m := config.Memory{Limit: config.UsableMemory(setup.ContainerMemory(root)), HoldsState: isInMemory(cfg.StateDir)}
 	isOwn := false
-	if own := debug.SetMemoryLimit(-1); os.Getenv("GOMEMLIMIT") != "" && own < math.MaxInt64 && (m.Limit == 0 || own < m.Limit) {
+	if own := debug.SetMemoryLimit(-1); env.Get("GOMEMLIMIT") != "" && own < math.MaxInt64 && (m.Limit == 0 || own < m.Limit) {
 		m, isOwn = config.Memory{Limit: own}, true
 	}
-	needed := cfg.FitMemory(environ, m)
+	needed := cfg.FitMemory(env, m)
 	if m.Limit == 0 || needed <= m.Limit {
 		return nil
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"os"
 	"strings"
 
 	"go.uber.org/zap"
@@ -17,8 +16,8 @@ import (
 const podWarnings = "POD_WARNINGS"
 
 // warnOfPod repeats the injector's warnings in the log and on the status page.
-func warnOfPod(page *telemetry.Warnings, log *zap.Logger) {
-	for line := range strings.Lines(os.Getenv(podWarnings)) {
+func warnOfPod(env config.Environ, page *telemetry.Warnings, log *zap.Logger) {
+	for line := range strings.Lines(env.Get(podWarnings)) {
 		// The injector can't read files and Secrets, so two warnings are left to warnOfOwnIDs and fitMemory.
 		line = strings.TrimSpace(line)
 		if line == "" || strings.Contains(line, inject.OwnIDs) || strings.Contains(line, inject.LowMemory) {
@@ -30,9 +29,9 @@ func warnOfPod(page *telemetry.Warnings, log *zap.Logger) {
 
 // warnOfOwnIDs warns while an injected sidecar enforces rules without a shared store. The other
 // pods then don't know its ids.
-func warnOfOwnIDs(cfg *config.Config, rules config.KeyRules, page *telemetry.Warnings, log *zap.Logger) {
+func warnOfOwnIDs(env config.Environ, cfg *config.Config, rules config.KeyRules, page *telemetry.Warnings, log *zap.Logger) {
 	const cause = "own ids"
-	_, injected := os.LookupEnv(podWarnings)
+	_, injected := env.Lookup(podWarnings)
 	enforces := rules.Enforces()
 	if !injected || !enforces || usesStore(cfg) {
 		page.End(cause)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/config"
@@ -14,10 +13,10 @@ import (
 
 // runProbe requests a path from a running Oncegate, and prints success if the status is 200. It is
 // for pods in a service mesh, where Kubernetes can't reach ADMIN_ADDRESS.
-func runProbe(ctx context.Context, path, success string, stdout, stderr io.Writer) int {
+func runProbe(ctx context.Context, env config.Environ, path, success string, stdout, stderr io.Writer) int {
 	// The other settings are not read. If a file has become invalid since the start, Kubernetes must
 	// not kill a working Oncegate for that.
-	cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=unused:1", "ADMIN_ADDRESS=" + os.Getenv("ADMIN_ADDRESS")})
+	cfg, _, err := config.Load([]string{"UPSTREAM_BROKERS=unused:1", "ADMIN_ADDRESS=" + env.Get("ADMIN_ADDRESS")})
 	if cfg.AdminAddress == "" {
 		fmt.Fprintf(stderr, "oncegate: %v\n", err)
 		return 2

@@ -17,6 +17,7 @@ import (
 
 // rulesFile watches IDEMPOTENCY_KEYS_FILE.
 type rulesFile struct {
+	env  config.Environ
 	cfg  *config.Config
 	use  func(config.KeyRules) // is called when the rules have changed
 	page *telemetry.Warnings
@@ -81,7 +82,7 @@ func (f *rulesFile) refresh() {
 }
 
 func (f *rulesFile) read() (config.KeyRules, error) {
-	rules, err := config.ReadKeyRules(os.Environ())
+	rules, err := config.ReadKeyRules(f.env)
 	if rules.NeedRegistry() && len(f.cfg.SchemaRegistryURL) == 0 {
 		return nil, errors.New("avro: needs the Schema Registry, whose settings did not work at the start: repair them, and restart Oncegate")
 	}

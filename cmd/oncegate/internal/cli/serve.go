@@ -30,9 +30,9 @@ import (
 
 // runServe serves until ctx ends. It returns the exit code: 2 if the settings are
 // wrong.
-func runServe(ctx context.Context, environ []string, stderr io.Writer) int {
+func runServe(ctx context.Context, env config.Environ, flags *setup.ClusterFlags, stderr io.Writer) int {
 	signal.Ignore(syscall.SIGHUP) // until serve listens for it
-	cfg, warnings, err := loadSettings(environ)
+	cfg, warnings, err := loadSettings(flags.Override(env))
 	if err != nil {
 		for _, w := range warnings { // a misspelt variable may be the reason
 			fmt.Fprintf(stderr, "oncegate: %s\n", w)
@@ -41,11 +41,11 @@ func runServe(ctx context.Context, environ []string, stderr io.Writer) int {
 		return 2
 	}
 	root := os.DirFS("/")
-	limit := limitMemory(root)
+	limit := limitMemory(env, root)
 	go leaveRoomForState(ctx, root, limit)
 	log := newLogger(&cfg, stderr)
 	defer log.Sync()
-	if err := serve(ctx, &cfg, log, warnings...); err != nil {
+	if err := serve(ctx, env, &cfg, log, warnings...); err != nil {
 		notice.Stopped.Log(log, zap.Error(err))
 		return 1
 	}
@@ -53,7 +53,7 @@ func runServe(ctx context.Context, environ []string, stderr io.Writer) int {
 }
 
 // serve runs the whole of Oncegate: topology, listeners, admin server. warnings are those about cfg.
-func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ...string) error {
+func serve(ctx context.Context, env config.Environ, cfg *config.Config, log *zap.Logger, warnings ...string) error {
 	page := new(telemetry.Warnings)
 	log = page.Read(log)
 	warnOfSettings(cfg, warnings, page, log)
@@ -92,7 +92,7 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 		return err
 	}
 	if keys := &settings.Keys; keys.Rules != nil && keys.Store == nil {
-		limitGarbage(keys.Bytes)
+		limitGarbage(env, keys.Bytes)
 	}
 	settings.Journal = batchJournal
 	settings.Network, err = clientNetwork(cfg, log)
@@ -115,12 +115,12 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 	}
 	health := telemetry.NewServer(p, cluster, thisBuild().version)
 	health.Warnings, health.Log = page, log
-	health.Commands = command.ForPage(cfg)
+	health.Commands = command.ForPage(env, cfg)
 	health.Registry, health.ForwardsUnchecked = settings.Keys.Registry, settings.Keys.Forward
 	health.FollowRules(cfg.IdempotencyKeys)
 	letters := watchDeadLetters(quit, deadletter.Kafka{Cluster: cluster}, cluster.Ready(), page, log)
 	handler := withProblems(health, p, &settings, cfg, letters, misspeltProtection(warnings))
-	startupProbe := withStartup(handler, cfg, &settings.Keys, log)
+	startupProbe := withStartup(handler, env.Get("POD_UID"), cfg, &settings.Keys, log)
 	handler = machineOf(cfg).Announce(startupProbe)
 	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, handler, log)
 	if err != nil {
@@ -151,8 +151,8 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 	)
 	log.Info(nextSteps(p.Bootstrap(), admin, cfg.StatusPage != "off"))
 	logKeyRules(cfg.IdempotencyKeys, log)
-	warnOfPod(page, log)
-	warnOfOwnIDs(cfg, cfg.IdempotencyKeys, page, log)
+	warnOfPod(env, page, log)
+	warnOfOwnIDs(env, cfg, cfg.IdempotencyKeys, page, log)
 	letters.follow(cfg.IdempotencyKeys)
 	conflicts := &conflictWatches{cluster: cluster, counters: inbox.NewCounters(cluster), keys: settings.Keys, page: health}
 	conflicts.follow(quit, cfg.IdempotencyKeys)
@@ -160,11 +160,11 @@ func serve(ctx context.Context, cfg *config.Config, log *zap.Logger, warnings ..
 		p.SetKeyRules(keyRules(rules))
 		health.FollowRules(rules)
 		startupProbe.follow(rules)
-		warnOfOwnIDs(cfg, rules, page, log)
+		warnOfOwnIDs(env, cfg, rules, page, log)
 		letters.follow(rules)
 		conflicts.follow(quit, rules)
 	}
-	go followFiles(quit, hangups, &rulesFile{cfg: cfg, page: page, log: log, use: useRules})
+	go followFiles(quit, hangups, &rulesFile{env: env, cfg: cfg, page: page, log: log, use: useRules})
 	if cfg.HasKeyRules() {
 		unmatched := &unmatchedWatch{proxy: p, cluster: cluster, page: page, log: log}
 		go unmatched.run(quit)

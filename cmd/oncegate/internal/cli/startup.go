@@ -37,17 +37,17 @@ type startup struct {
 	enforces atomic.Bool       // one of the current rules
 }
 
-// withStartup adds the startup probe to the routes of admin.
-func withStartup(admin http.Handler, cfg *config.Config, keys *keyed.Config, log *zap.Logger) *startup {
-	s := &startup{admin: admin, pod: os.Getenv("POD_UID"), log: log}
+// withStartup adds the startup probe to the routes of admin. pod is the pod's UID.
+func withStartup(admin http.Handler, pod string, cfg *config.Config, keys *keyed.Config, log *zap.Logger) *startup {
+	s := &startup{admin: admin, pod: pod, log: log}
 	if !keys.Forward {
 		s.store = keys.Store
 	}
 	s.follow(cfg.IdempotencyKeys)
 	if cfg.StateDir != "" {
 		s.file = filepath.Join(cfg.StateDir, startedFile)
-		pod, err := os.ReadFile(s.file)
-		s.started.Store(err == nil && string(pod) == s.pod)
+		noted, err := os.ReadFile(s.file)
+		s.started.Store(err == nil && string(noted) == pod)
 	}
 	return s
 }

@@ -21,26 +21,26 @@ type Builder struct {
 }
 
 // ForPage returns the builder of a running Oncegate. Its commands are pasted into any shell.
-func ForPage(cfg *config.Config) Builder {
-	b := Builder{exec: thisPod().exec()}
+func ForPage(env config.Environ, cfg *config.Config) Builder {
+	b := Builder{exec: thisPod(env).exec()}
 	if b.exec == "" {
-		b.inFront = settingsOf(cfg)
-	} else if os.Getenv("UPSTREAM_PROPERTIES_FILE") != string(cfg.UpstreamProperties) { // a flag has named it
+		b.inFront = settingsOf(env, cfg)
+	} else if env.Get("UPSTREAM_PROPERTIES_FILE") != string(cfg.UpstreamProperties) { // a flag has named it
 		b.Properties = absolute(cfg.UpstreamProperties)
 	}
 	return b
 }
 
 // ForTool returns the builder of a tool that was started with these flags. cfg has its settings for Kafka.
-func ForTool(cfg *config.Config, brokers, properties string) Builder {
-	p := thisPod()
+func ForTool(env config.Environ, cfg *config.Config, brokers, properties string) Builder {
+	p := thisPod(env)
 	if os.Getpid() == 1 { // the pod is a Job's, and ends with the tool
 		p.name = ""
 	}
 	b := Builder{Brokers: brokers, Properties: properties, exec: p.exec()}
 	// With --brokers, it looks like a command from the page. That has its settings in front, so the shell does not keep them.
 	if b.exec == "" && brokers != "" {
-		b.inFront = settingsOf(cfg)
+		b.inFront = settingsOf(env, cfg)
 	}
 	return b
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"regexp"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/printable"
 )
 
@@ -17,11 +18,11 @@ type pod struct {
 	name, namespace string // empty if they are not known
 }
 
-func thisPod() pod {
-	_, isInjected := os.LookupEnv("POD_WARNINGS") // each injected sidecar has it
+func thisPod(env config.Environ) pod {
+	_, isInjected := env.Lookup("POD_WARNINGS") // each injected sidecar has it
 	program, _ := os.Executable()
 	// Another image may have a shell, and the program anywhere.
-	if !isInjected && (program != inImage || os.Getenv("KUBERNETES_SERVICE_HOST") == "") {
+	if !isInjected && (program != inImage || env.Get("KUBERNETES_SERVICE_HOST") == "") {
 		return pod{}
 	}
 	name, _ := os.Hostname()

@@ -15,12 +15,13 @@ import (
 // variable, the command needs that variable, too. A nil pointer gives no settings.
 type settings struct {
 	kafka, registry variables
+	env             config.Environ
 }
 
-func settingsOf(cfg *config.Config) *settings {
-	s := &settings{kafka: forKafka(cfg)}
-	if own, err := config.LoadRegistry(os.Environ()); err == nil { // a tool's cfg has only the settings for Kafka
-		s.registry = forRegistry(&own)
+func settingsOf(env config.Environ, cfg *config.Config) *settings {
+	s := &settings{kafka: forKafka(env, cfg), env: env}
+	if own, err := config.LoadRegistry(env); err == nil { // a tool's cfg has only the settings for Kafka
+		s.registry = forRegistry(env, &own)
 	}
 	return s
 }
@@ -32,7 +33,7 @@ func (s *settings) forRule(rule *config.KeyRule, topic string) string {
 	}
 	var v variables
 	if rule == nil {
-		v.add("IDEMPOTENCY_WINDOW", os.Getenv("IDEMPOTENCY_WINDOW"))
+		v.add("IDEMPOTENCY_WINDOW", s.env.Get("IDEMPOTENCY_WINDOW"))
 		return string(v) + s.forAnyMessage()
 	}
 	// The whole rule is copied, so that no option can be forgotten.
@@ -53,31 +54,31 @@ func (s *settings) forAnyMessage() string {
 		return ""
 	}
 	var v variables
-	v.add("IDEMPOTENCY_DELIVERY_HEADERS", os.Getenv("IDEMPOTENCY_DELIVERY_HEADERS"))
+	v.add("IDEMPOTENCY_DELIVERY_HEADERS", s.env.Get("IDEMPOTENCY_DELIVERY_HEADERS"))
 	return string(v + s.registry + s.kafka)
 }
 
-func forKafka(cfg *config.Config) (v variables) {
+func forKafka(env config.Environ, cfg *config.Config) (v variables) {
 	v.add("UPSTREAM_PROPERTIES_FILE", absolute(cfg.UpstreamProperties)) // a flag may have named it
 	if cfg.UpstreamTLS {
 		v.add("UPSTREAM_TLS", "on")
 	}
-	v.addIfSet("UPSTREAM_TLS_CA_FILE", absolute(cfg.UpstreamTLSCAFile))
-	v.addIfSet("UPSTREAM_TLS_CERT_FILE", absolute(cfg.UpstreamTLSCertFile))
-	v.addIfSet("UPSTREAM_TLS_KEY_FILE", absolute(cfg.UpstreamTLSKeyFile))
-	v.addIfSet("UPSTREAM_TLS_KEY_PASSWORD_FILE", absolute(cfg.UpstreamTLSKeyPasswordFile))
-	v.addIfSet("UPSTREAM_TLS_SERVER_NAME", cfg.UpstreamTLSServerName)
-	v.addIfSet("UPSTREAM_TLS_VERIFY", string(cfg.UpstreamTLSVerify))
-	v.addIfSet("UPSTREAM_TLS_MIN_VERSION", string(cfg.UpstreamTLSMinVersion))
+	v.addIfSet(env, "UPSTREAM_TLS_CA_FILE", absolute(cfg.UpstreamTLSCAFile))
+	v.addIfSet(env, "UPSTREAM_TLS_CERT_FILE", absolute(cfg.UpstreamTLSCertFile))
+	v.addIfSet(env, "UPSTREAM_TLS_KEY_FILE", absolute(cfg.UpstreamTLSKeyFile))
+	v.addIfSet(env, "UPSTREAM_TLS_KEY_PASSWORD_FILE", absolute(cfg.UpstreamTLSKeyPasswordFile))
+	v.addIfSet(env, "UPSTREAM_TLS_SERVER_NAME", cfg.UpstreamTLSServerName)
+	v.addIfSet(env, "UPSTREAM_TLS_VERIFY", string(cfg.UpstreamTLSVerify))
+	v.addIfSet(env, "UPSTREAM_TLS_MIN_VERSION", string(cfg.UpstreamTLSMinVersion))
 	if cfg.UpstreamSASLPasswordFile != "" && !strings.Contains(cfg.UpstreamSASLUser, ":") { // a user may be key:secret
-		v.addIfSet("UPSTREAM_SASL_MECHANISM", string(cfg.UpstreamSASLMechanism))
-		v.addIfSet("UPSTREAM_SASL_USER", cfg.UpstreamSASLUser)
-		v.addIfSet("UPSTREAM_SASL_PASSWORD_FILE", absolute(cfg.UpstreamSASLPasswordFile))
+		v.addIfSet(env, "UPSTREAM_SASL_MECHANISM", string(cfg.UpstreamSASLMechanism))
+		v.addIfSet(env, "UPSTREAM_SASL_USER", cfg.UpstreamSASLUser)
+		v.addIfSet(env, "UPSTREAM_SASL_PASSWORD_FILE", absolute(cfg.UpstreamSASLPasswordFile))
 	}
 	return v
 }
 
-func forRegistry(cfg *config.Config) (v variables) {
+func forRegistry(env config.Environ, cfg *config.Config) (v variables) {
 	var addresses []string
 	for _, address := range cfg.SchemaRegistryURL {
 		if u, err := url.Parse(address); err == nil {
@@ -90,15 +91,15 @@ func forRegistry(cfg *config.Config) (v variables) {
 	}
 	v.add("SCHEMA_REGISTRY_URL", strings.Join(addresses, ","))
 	if cfg.SchemaRegistryPasswordFile != "" && !strings.Contains(cfg.SchemaRegistryUser, ":") {
-		v.addIfSet("SCHEMA_REGISTRY_USER", cfg.SchemaRegistryUser)
-		v.addIfSet("SCHEMA_REGISTRY_PASSWORD_FILE", absolute(cfg.SchemaRegistryPasswordFile))
+		v.addIfSet(env, "SCHEMA_REGISTRY_USER", cfg.SchemaRegistryUser)
+		v.addIfSet(env, "SCHEMA_REGISTRY_PASSWORD_FILE", absolute(cfg.SchemaRegistryPasswordFile))
 	}
-	v.addIfSet("SCHEMA_REGISTRY_TOKEN_FILE", absolute(config.File(cfg.SchemaRegistryTokenFile)))
-	v.addIfSet("SCHEMA_REGISTRY_TLS_CA_FILE", absolute(cfg.SchemaRegistryTLSCAFile))
-	v.addIfSet("SCHEMA_REGISTRY_TLS_CERT_FILE", absolute(cfg.SchemaRegistryTLSCertFile))
-	v.addIfSet("SCHEMA_REGISTRY_TLS_KEY_FILE", absolute(cfg.SchemaRegistryTLSKeyFile))
-	v.addIfSet("SCHEMA_REGISTRY_TLS_KEY_PASSWORD_FILE", absolute(cfg.SchemaRegistryTLSKeyPasswordFile))
-	v.addIfSet("SCHEMA_REGISTRY_TLS_SERVER_NAME", cfg.SchemaRegistryTLSServerName)
+	v.addIfSet(env, "SCHEMA_REGISTRY_TOKEN_FILE", absolute(config.File(cfg.SchemaRegistryTokenFile)))
+	v.addIfSet(env, "SCHEMA_REGISTRY_TLS_CA_FILE", absolute(cfg.SchemaRegistryTLSCAFile))
+	v.addIfSet(env, "SCHEMA_REGISTRY_TLS_CERT_FILE", absolute(cfg.SchemaRegistryTLSCertFile))
+	v.addIfSet(env, "SCHEMA_REGISTRY_TLS_KEY_FILE", absolute(cfg.SchemaRegistryTLSKeyFile))
+	v.addIfSet(env, "SCHEMA_REGISTRY_TLS_KEY_PASSWORD_FILE", absolute(cfg.SchemaRegistryTLSKeyPasswordFile))
+	v.addIfSet(env, "SCHEMA_REGISTRY_TLS_SERVER_NAME", cfg.SchemaRegistryTLSServerName)
 	return v
 }
 
@@ -112,8 +113,8 @@ func (v *variables) add(name, value string) {
 }
 
 // addIfSet leaves out a default, and a value from a client.properties.
-func (v *variables) addIfSet(name, value string) {
-	if os.Getenv(name) != "" {
+func (v *variables) addIfSet(env config.Environ, name, value string) {
+	if env.Get(name) != "" {
 		v.add(name, value)
 	}
 }

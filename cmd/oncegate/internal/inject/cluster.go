@@ -32,7 +32,7 @@ type cluster struct {
 // errConflict means that the object has changed since it was read.
 var errConflict = errors.New("somebody else has changed the object")
 
-// newCluster reads the service account in folder. getenv is os.Getenv.
+// newCluster reads the service account in folder.
 func newCluster(folder string, getenv func(string) string) (*cluster, error) {
 	host, port := getenv("KUBERNETES_SERVICE_HOST"), getenv("KUBERNETES_SERVICE_PORT")
 	if host == "" || port == "" {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"os"
 	"sync/atomic"
 	"time"
 
@@ -42,6 +41,8 @@ type Config struct {
 	Validity                  time.Duration
 	// Account is the folder of the service account.
 	Account string
+	// Getenv reads the variables that name the API server.
+	Getenv func(string) string
 
 	// Linger is how long the injector keeps serving after it is told to stop. API servers need this
 	// time to learn that it is leaving.
@@ -68,7 +69,7 @@ func Run(ctx context.Context, c Config) error {
 	if c.Certificates != "" {
 		i.keeper = fromFolder(c.Certificates, c.Log)
 	} else {
-		account, err := newCluster(c.Account, os.Getenv)
+		account, err := newCluster(c.Account, c.Getenv)
 		if err != nil {
 			return err
 		}

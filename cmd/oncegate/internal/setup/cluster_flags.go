@@ -5,8 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
 )
 
@@ -49,16 +49,15 @@ func (f *ClusterFlags) setBrokers(name string) func(string) error {
 	}
 }
 
-// Environ returns the environment, with the flags in place of their settings.
-func (f *ClusterFlags) Environ() []string {
-	environ := os.Environ()
+// Override returns env with the flags in place of their settings.
+func (f *ClusterFlags) Override(env config.Environ) config.Environ {
 	if f.Brokers != "" {
-		environ = append(environ, "UPSTREAM_BROKERS="+f.Brokers)
+		env = env.With("UPSTREAM_BROKERS=" + f.Brokers)
 	}
 	if f.Properties != "" {
-		environ = append(environ, "UPSTREAM_PROPERTIES_FILE="+f.Properties)
+		env = env.With("UPSTREAM_PROPERTIES_FILE=" + f.Properties)
 	}
-	return environ
+	return env
 }
 
 // RefuseExtraArguments returns an error if something follows the flags.

@@ -52,10 +52,10 @@ func RegistryForRules(cfg *config.Config, log *zap.Logger, warn func(string)) (*
 }
 
 // RegistryFromEnv opens the Schema Registry for a command that needs no other settings.
-func RegistryFromEnv(environ []string, log *zap.Logger) (*identity.Registry, error) {
-	cfg, err := config.LoadRegistry(environ)
+func RegistryFromEnv(env config.Environ) (*identity.Registry, error) {
+	cfg, err := config.LoadRegistry(env)
 	if err != nil {
 		return nil, err
 	}
-	return openRegistry(&cfg, log)
+	return openRegistry(&cfg, zap.NewNop())
 }
