@@ -20,13 +20,15 @@ WITHOUT_RACE := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/ka
 
 # The packages that have tests with a suffix. A test in levels_test.go fails if one is missing.
 COMPUTING := ./dedup/... ./internal/config ./internal/config/certs ./internal/ids/replay ./internal/kafka/resolver ./proxy/internal/writer/core
-ON_EMBEDDED := ./proxy ./proxy/test/... ./proxy/internal/conn/relay ./internal/config/credentials ./internal/store/redisstore
-ON_KAFKA := ./test/e2e ./test/security ./cmd/oncegate/internal/cli ./internal/audit/scan ./upstream
+ON_EMBEDDED := ./proxy ./proxy/test/... ./proxy/internal/conn/relay ./cmd/oncegate/internal/restore ./internal/config/credentials ./internal/store/redisstore
+ON_KAFKA := ./test/e2e ./test/security ./cmd/oncegate/internal/cli ./cmd/oncegate/internal/auditing ./internal/audit/scan ./upstream
 # These run one at a time: on a busy machine, clients give up on answers that they have received.
 ALONE := ./test/chaos ./test/clients ./test/e2e
 # -count=1: the test cache would miss changes of the binary that some tests build.
 # -vet=off: `make lint` does that, and it would have to read all libraries again for -race.
 TEST = $(GO) test -count=1 -vet=off
+# No test in UNITS builds a binary, so those that an edit can't affect need not run again. CI runs them all the same.
+TEST_CACHED = $(if $(CI),$(TEST),$(GO) test -vet=off)
 # By default, each process with the race detector sleeps for a second before it ends.
 RACE = GORACE=atexit_sleep_ms=0 $(TEST) -race -timeout 25m
 # Compiles packages, and links nothing. On a new machine, commands that run side by side would all
@@ -71,7 +73,7 @@ more: $(SPARE) $(MORE) ## what CI runs after `make test`, except the image
 # Real Kafka comes last, and alone. Beside the compiler or other tests, its controller starves.
 unit:
 	@rm -f $(NOT_RUN_FILE)
-	@code=0; $(TEST) -p 4 -parallel 6 $(UNITS) || code=1; \
+	@code=0; $(TEST_CACHED) -p 4 -parallel 6 $(UNITS) || code=1; \
 		$(TEST) -parallel 4 ./test/e2e || code=1; \
 		$(NOT_RUN); exit $$code
 

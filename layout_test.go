@@ -23,7 +23,7 @@ const module = "github.com/oncegate/oncegate/"
 var layers = map[string]int{"cmd": 4, "proxy": 3, "upstream": 2, "internal": 1, "dedup": 1}
 
 // forTests has the folders that only tests use.
-var forTests = []string{"test", "proxy/test"}
+var forTests = []string{"test", "proxy/test", "cmd/oncegate/internal/clitest"}
 
 // The parts of the proxy. A core decides. A table locks. A step waits and asks. The relay carries.
 var (
@@ -128,6 +128,8 @@ func (s source) ruleAgainst(imported string) string {
 	switch {
 	case isAbove && (!s.isTest || layerOf(s.folder) == 1): // the tests of the lowest layer need no proxy, either
 		return "a package imports nothing above its layer"
+	case folder == "test/kit/gate" && layerOf(s.folder) > 0: // it builds the binary, whose changes Go's test cache can't see
+		return "only the tests in test/ build the binary"
 	case s.isTest:
 		return ""
 	case isOurs && (isIn(folder, forTests...) || layerOf(folder) == 0), isIn(imported, "testing"):

@@ -33,7 +33,7 @@ func TestAuditReadsTimes(t *testing.T) {
 func TestAuditReadsFlagsAsTyped(t *testing.T) {
 	t.Parallel()
 	parse := func(args ...string) *auditFlags {
-		f, err := parseAuditFlags(append([]string{"--topic", "t"}, args...), io.Discard)
+		f, err := parseAuditFlags(nil, append([]string{"--topic", "t"}, args...), io.Discard)
 		if err != nil {
 			t.Fatalf("%q: %v", args, err)
 		}
@@ -52,7 +52,7 @@ func TestAuditReadsFlagsAsTyped(t *testing.T) {
 			t.Errorf("%s gives\n%+v, not\n%+v", c[0], typed, clean)
 		}
 	}
-	if _, err := parseAuditFlags([]string{"--brokers", "a:1", "--bootstrap-server", "b:1"}, io.Discard); err == nil || !strings.Contains(err.Error(), "--brokers names other addresses") {
+	if _, err := parseAuditFlags(nil, []string{"--brokers", "a:1", "--bootstrap-server", "b:1"}, io.Discard); err == nil || !strings.Contains(err.Error(), "--brokers names other addresses") {
 		t.Errorf("two clusters give the error %v", err)
 	}
 }
@@ -66,14 +66,14 @@ func TestSuggestKnowsTheDefaultWindow(t *testing.T) {
 
 // The audit takes the same headers for marks of a new delivery as the rules.
 func TestDeliveryHeaders(t *testing.T) {
-	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "try")
-	t.Setenv("UPSTREAM_BROKERS", "a:1")
+	t.Parallel()
+	env := config.Environ{"IDEMPOTENCY_DELIVERY_HEADERS=try", "UPSTREAM_BROKERS=a:1"}
 	for flags, want := range map[string]string{
 		"--by header:id": "try", "--by header:id --delivery-headers b,a": "a,b", "--by content": "",
 		"--delivery-headers a": "error", "--by header:id --delivery-headers a;b": "error",
 	} {
 		got := "error"
-		if f, err := parseAuditFlags(strings.Fields("--topic t "+flags), io.Discard); err == nil {
+		if f, err := parseAuditFlags(env, strings.Fields("--topic t "+flags), io.Discard); err == nil {
 			got = string(f.options.Deliveries)
 		}
 		if got != want {

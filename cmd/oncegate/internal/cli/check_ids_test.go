@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -49,7 +51,8 @@ func order(i int) *kgo.Record {
 func faultsOf(r check.Report) string { return fmt.Sprint(r.Problems, r.Warnings) }
 
 func TestCheckLooksForIDs(t *testing.T) {
-	k, names := embedded(t)
+	t.Parallel()
+	k, names := clitest.Cluster(t)
 	fill(t, k, "orders", 900, order)
 	fill(t, k, "payments", 900, func(i int) *kgo.Record { // only the newest have an id
 		if i < 600 {
@@ -57,7 +60,7 @@ func TestCheckLooksForIDs(t *testing.T) {
 		}
 		return &kgo.Record{Value: fmt.Appendf(nil, `{"id": %d}`, i)}
 	})
-	checkWith(t, "IDEMPOTENCY_KEYS=payments json:id enforce window=7d; orders json:meta.id observe")
+	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=payments json:id enforce window=7d; orders json:meta.id observe")
 	if text := checked(t, "ids", 0, names...); strings.Contains(text, "private") {
 		t.Errorf("content is shown:\n%s", text)
 	}
@@ -90,7 +93,7 @@ func TestCheckLooksForIDs(t *testing.T) {
 		{".* key observe", false, ".* in the rule for .* matches no topic"},
 		{`orders header:"id" enforce`, false, "write header:id"},
 	} {
-		checkWith(t, "IDEMPOTENCY_KEYS="+c.rule, "IDEMPOTENCY_REBUILD=on")
+		clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS="+c.rule, "IDEMPOTENCY_REBUILD=on")
 		if r := checkJSON(t); r.Ready != c.ready || !strings.Contains(faultsOf(r), c.says) || c.says == "" && faultsOf(r) != "[] []" {
 			t.Errorf("%s: want %q:\n%s", c.rule, c.says, &r)
 		}
@@ -99,7 +102,8 @@ func TestCheckLooksForIDs(t *testing.T) {
 
 // The first line says "Ready" only for rules that were seen working.
 func TestCheckSaysWhatItCouldNotSee(t *testing.T) {
-	k, _ := embedded(t)
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
 	fill(t, k, "orders", 60, func(i int) *kgo.Record { return order(i % 40) })
 	for rule, says := range map[string][]string{
 		"orders json:meta.eventId enforce": {"Ready.", "20 repeat the id of an earlier one: 20 are equal to it"},
@@ -107,9 +111,9 @@ func TestCheckSaysWhatItCouldNotSee(t *testing.T) {
 		"orders json:id observe":           {"Not confirmed.", "none of the newest records"},
 		"payments json:id enforce":         {"Not confirmed.", "there are no records in payments"},
 	} {
-		checkWith(t, "IDEMPOTENCY_KEYS="+rule)
+		clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS="+rule)
 		var out strings.Builder
-		code := Run(t.Context(), []string{"check", "kafka"}, &out, &out)
+		code := clitest.Run(t, []string{"check", "kafka"}, &out, &out)
 		if code != 0 || !strings.HasPrefix(out.String(), says[0]) || strings.Count(out.String(), says[1]) != 1 {
 			t.Errorf("%s: exit code %d:\n%s", rule, code, &out)
 		}
@@ -117,11 +121,12 @@ func TestCheckSaysWhatItCouldNotSee(t *testing.T) {
 }
 
 func TestCheckShowsNamesAsText(t *testing.T) {
-	k, _ := embedded(t)
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
 	fill(t, k, "orders", 3, func(int) *kgo.Record {
 		return &kgo.Record{Value: []byte(`{"a\u001b[2J\n\u202e": 1}`), Headers: []kgo.RecordHeader{{Key: "b\x1b[2J\xff", Value: []byte("1")}}}
 	})
-	checkWith(t, "IDEMPOTENCY_KEYS=orders header:id enforce")
+	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=orders header:id enforce")
 	r := checkJSON(t)
 	if text := r.String(); strings.ContainsAny(text, "\x1b\u202e") || !strings.Contains(text, `json:a\x1b`) {
 		t.Errorf("%q", text)
@@ -129,19 +134,21 @@ func TestCheckShowsNamesAsText(t *testing.T) {
 }
 
 func TestCheckReadsFewTopics(t *testing.T) {
+	t.Parallel()
 	var topics []string
 	for i := range 25 {
 		topics = append(topics, fmt.Sprint("t", i))
 	}
-	embedded(t, kfake.SeedTopics(1, topics...))
-	checkWith(t, "IDEMPOTENCY_KEYS=t* json:id observe; orders json:id observe")
+	clitest.Cluster(t, kfake.SeedTopics(1, topics...))
+	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=t* json:id observe; orders json:id observe")
 	if r := checkJSON(t); len(r.Rules[0].Samples) != 10 || len(r.Rules[1].Samples) != 1 || !strings.Contains(r.String(), "not read: 15 of its 25 topics") {
 		t.Errorf("%s", &r)
 	}
 }
 
 func TestCheckSaysThatItMayNotRead(t *testing.T) {
-	k, _ := embedded(t)
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
 	fill(t, k, "orders", 3, order)
 	k.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
@@ -151,7 +158,7 @@ func TestCheckSaysThatItMayNotRead(t *testing.T) {
 		}}}
 		return r, nil, true
 	})
-	checkWith(t, "IDEMPOTENCY_KEYS=orders json:id enforce")
+	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=orders json:id enforce")
 	if r := checkJSON(t); r.Ready || !strings.Contains(faultsOf(r), "may not read orders") {
 		t.Errorf("%s", &r)
 	}
@@ -159,6 +166,7 @@ func TestCheckSaysThatItMayNotRead(t *testing.T) {
 
 // The registry asks for TLS and a login.
 func TestCheckAsksTheRegistry(t *testing.T) {
+	t.Parallel()
 	registry := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch user, password, _ := r.BasicAuth(); {
 		case (user != "me" || password != "private") && r.Header.Get("Authorization") != "Bearer private":
@@ -178,7 +186,7 @@ func TestCheckAsksTheRegistry(t *testing.T) {
 		return path
 	}
 	ca, secret := file(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: registry.Certificate().Raw})), file([]byte("private\n"))
-	k, _ := embedded(t)
+	k, _ := clitest.Cluster(t)
 	fill(t, k, "orders", 6, func(i int) *kgo.Record {
 		return &kgo.Record{Value: binary.AppendVarint([]byte{0, 0, 0, 0, 7}, int64(i))}
 	})
@@ -197,7 +205,7 @@ func TestCheckAsksTheRegistry(t *testing.T) {
 		{[]string{"SCHEMA_REGISTRY_TLS_CA_FILE=" + secret}, false, "SCHEMA_REGISTRY_TLS_CA_FILE"},
 	} {
 		t.Run(c.says, func(t *testing.T) {
-			checkWith(t, append([]string{
+			clitest.SetWithPorts(t, append([]string{
 				"IDEMPOTENCY_KEYS=orders avro:id enforce", "SCHEMA_REGISTRY_URL=" + registry.URL, "SCHEMA_REGISTRY_TLS_CA_FILE=" + ca,
 				"SCHEMA_REGISTRY_USER=me", "SCHEMA_REGISTRY_PASSWORD_FILE=" + secret,
 			}, c.set...)...)

@@ -13,45 +13,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tier"
-	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
-// startProxy runs the proxy with the test's environment until the test ends. It returns LISTEN_ADDRESS.
-func startProxy(t *testing.T) string {
-	t.Helper()
-	ctx, end := context.WithCancel(context.Background())
-	ended := make(chan int, 1)
-	var log strings.Builder
-	go func() { ended <- runServe(ctx, os.Environ(), &log) }()
-	t.Cleanup(func() {
-		end()
-		if code := <-ended; code != 0 {
-			t.Errorf("the proxy ends with code %d\n%s", code, log.String())
-		}
-	})
-	wait.Until(t, "the proxy is ready", func() bool { return checkRunning(ctx, false, io.Discard, io.Discard) == 0 })
-	return os.Getenv("LISTEN_ADDRESS")
-}
-
 // starts reports whether the proxy gets through its start.
-func starts() bool {
+func starts(t *testing.T) bool {
 	ended, end := context.WithCancel(context.Background())
 	end()
-	return runServe(ended, os.Environ(), io.Discard) == 0
-}
-
-func fileWith(t *testing.T, text string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return Run(ended, clitest.Environ(t), nil, io.Discard, io.Discard) == 0
 }
 
 // listing returns the names and sizes of all that lies in a directory.
@@ -74,8 +49,8 @@ func listing(t *testing.T, dir string) (text string) {
 // The proxy itself is the control: the check says "Ready" just if it starts.
 func TestReadyMeansThatTheProxyStarts_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
-	k, _ := embedded(t)
-	top, file := t.TempDir(), fileWith(t, "text")
+	k, _ := clitest.Cluster(t)
+	top, file := t.TempDir(), clitest.FileWith(t, "text")
 	dir := func(name string, files ...string) string {
 		for _, f := range files {
 			path, text, _ := strings.Cut(filepath.Join(top, name, f), "=")
@@ -119,13 +94,13 @@ func TestReadyMeansThatTheProxyStarts_Slow(t *testing.T) {
 		"the listener's key is wrong": {[]string{"LISTEN_TLS_CERT_FILE=" + file, "LISTEN_TLS_KEY_FILE=" + file}, "LISTEN_TLS"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkWith(t, append(c.settings, small)...)
+			clitest.SetWithPorts(t, append(c.settings, small)...)
 			before := listing(t, top)
 			r := checkJSON(t)
 			if after := listing(t, top); after != before {
 				t.Errorf("the check has changed\n%s to\n%s", before, after)
 			}
-			if want := c.problem == ""; r.Ready != want || starts() != want || !strings.Contains(fmt.Sprint(r.Problems), c.problem) {
+			if want := c.problem == ""; r.Ready != want || starts(t) != want || !strings.Contains(fmt.Sprint(r.Problems), c.problem) {
 				t.Errorf("want %q:\n%s", c.problem, &r)
 			}
 		})
@@ -133,9 +108,10 @@ func TestReadyMeansThatTheProxyStarts_Slow(t *testing.T) {
 }
 
 func TestCheckTriesTheBrokersPorts(t *testing.T) {
-	embedded(t)
+	t.Parallel()
+	clitest.Cluster(t)
 	var base int
-	fmt.Sscan(os.Getenv("BROKER_LISTEN_BASE"), &base)
+	fmt.Sscan(clitest.Environ(t).Get("BROKER_LISTEN_BASE"), &base)
 	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+1))
 	if err != nil {
 		t.Fatal(err)
@@ -147,33 +123,35 @@ func TestCheckTriesTheBrokersPorts(t *testing.T) {
 }
 
 func TestCheckBesideARunningOncegate(t *testing.T) {
-	embedded(t)
+	t.Parallel()
+	clitest.Cluster(t)
 	dir := t.TempDir()
-	checkWith(t, "STATE_DIR="+dir, "IDEMPOTENCY_KEYS=orders header:id enforce")
-	startProxy(t)
-	admin, before := os.Getenv("ADMIN_ADDRESS"), listing(t, dir)
+	clitest.SetWithPorts(t, "STATE_DIR="+dir, "IDEMPOTENCY_KEYS=orders header:id enforce")
+	clitest.StartProxy(t)
+	admin, before := clitest.Environ(t).Get("ADMIN_ADDRESS"), listing(t, dir)
 	if r := checkJSON(t); !r.Ready || strings.Contains(faultsOf(r), "an Oncegate runs with this") {
 		t.Errorf("with its settings: %s", &r)
 	}
 	t.Run("other ports", func(t *testing.T) {
-		checkWith(t)
-		if r := checkJSON(t); len(r.Problems) != 1 || !strings.Contains(r.Problems[0].Text, "another Oncegate uses it") || starts() {
+		clitest.SetWithPorts(t)
+		if r := checkJSON(t); len(r.Problems) != 1 || !strings.Contains(r.Problems[0].Text, "another Oncegate uses it") || starts(t) {
 			t.Errorf("%s", &r)
 		}
 	})
 	t.Run("only its ADMIN_ADDRESS", func(t *testing.T) {
-		checkWith(t, "STATE_DIR=", "ADMIN_ADDRESS="+admin)
-		if r := checkJSON(t); !r.Ready || !strings.Contains(faultsOf(r), "stop it before you start another") || starts() {
+		clitest.SetWithPorts(t, "STATE_DIR=", "ADMIN_ADDRESS="+admin)
+		if r := checkJSON(t); !r.Ready || !strings.Contains(faultsOf(r), "stop it before you start another") || starts(t) {
 			t.Errorf("%s", &r)
 		}
 	})
-	if after := listing(t, dir); after != before || checkRunning(t.Context(), false, io.Discard, io.Discard) != 0 {
+	if after := listing(t, dir); after != before || checkRunning(t.Context(), clitest.Environ(t), false, io.Discard, io.Discard) != 0 {
 		t.Errorf("it is not ready any more, or STATE_DIR has changed from\n%s to\n%s", before, after)
 	}
 }
 
 func TestCheckTriesTheStore(t *testing.T) {
-	embedded(t)
+	t.Parallel()
+	clitest.Cluster(t)
 	server := redis.Start(t, "--requirepass", "private")
 	admin := goredis.NewClient(&goredis.Options{Addr: server.Addr, Password: "private"})
 	defer admin.Close()
@@ -204,9 +182,9 @@ func TestCheckTriesTheStore(t *testing.T) {
 		{name: "no scripts", setting: "IDEMPOTENCY_STORE_USER=u", before: user, after: "flushall", says: "NOPERM"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			checkWith(t, "IDEMPOTENCY_KEYS=orders header:id enforce", "IDEMPOTENCY_STORE=redis://"+server.Addr, "IDEMPOTENCY_STORE_PASSWORD=private")
+			clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=orders header:id enforce", "IDEMPOTENCY_STORE=redis://"+server.Addr, "IDEMPOTENCY_STORE_PASSWORD=private")
 			if c.setting != "" {
-				checkWith(t, c.setting)
+				clitest.SetWithPorts(t, c.setting)
 			}
 			do(t, c.before)
 			r := checkJSON(t)
@@ -219,7 +197,7 @@ func TestCheckTriesTheStore(t *testing.T) {
 			}
 		})
 	}
-	checkWith(t, "IDEMPOTENCY_STORE=redis://"+server.Addr)
+	clitest.SetWithPorts(t, "IDEMPOTENCY_STORE=redis://"+server.Addr)
 	if r := checkJSON(t); !r.Ready || r.Store != check.No || !strings.Contains(faultsOf(r), "no rule needs IDEMPOTENCY_STORE") {
 		t.Errorf("without rules: %s", &r)
 	}
@@ -227,7 +205,8 @@ func TestCheckTriesTheStore(t *testing.T) {
 
 // oncegate config refuses the files that the proxy refuses.
 func TestConfigReadsTheFiles(t *testing.T) {
-	file := fileWith(t, "text")
+	t.Parallel()
+	file := clitest.FileWith(t, "text")
 	const rule = "IDEMPOTENCY_KEYS=orders avro:id enforce"
 	for setting, more := range map[string][]string{
 		"UPSTREAM_TLS_CA_FILE":          {"UPSTREAM_TLS=on"},
@@ -238,9 +217,9 @@ func TestConfigReadsTheFiles(t *testing.T) {
 		"SCHEMA_REGISTRY_TLS_CA_FILE":   {rule, "SCHEMA_REGISTRY_URL=https://127.0.0.1:1"},
 	} {
 		t.Run(setting, func(t *testing.T) {
-			checkWith(t, append(more, "UPSTREAM_BROKERS=127.0.0.1:1", setting+"="+file)...)
+			clitest.SetWithPorts(t, append(more, "UPSTREAM_BROKERS=127.0.0.1:1", setting+"="+file)...)
 			var stdout, stderr strings.Builder
-			if code := runConfig(t.Context(), []string{"--env"}, &stdout, &stderr); code != 2 || stdout.Len() > 0 || !strings.Contains(stderr.String(), setting) || starts() {
+			if code := runConfig(t.Context(), clitest.Environ(t), []string{"--env"}, &stdout, &stderr); code != 2 || stdout.Len() > 0 || !strings.Contains(stderr.String(), setting) || starts(t) {
 				t.Errorf("exit code %d: %s", code, stderr.String())
 			}
 		})
@@ -248,13 +227,14 @@ func TestConfigReadsTheFiles(t *testing.T) {
 }
 
 func TestCheckDoesNotConfirmAFileWithoutRules(t *testing.T) {
-	embedded(t)
+	t.Parallel()
+	clitest.Cluster(t)
 	file := filepath.Join(t.TempDir(), "rules")
 	for _, text := range []string{"", "# orders json:id enforce\n"} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		checkWith(t, "IDEMPOTENCY_KEYS_FILE="+file)
+		clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS_FILE="+file)
 		if r := checkJSON(t); !strings.HasPrefix(r.String(), "Not confirmed") || !strings.Contains(faultsOf(r), "has no rule") {
 			t.Errorf("with %q: %s", text, &r)
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -36,6 +38,7 @@ func withHeader(name string) func(*kgo.Record, int) {
 }
 
 func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
+	t.Parallel()
 	topics := map[string]func(int) *kgo.Record{
 		"customers": func(i int) *kgo.Record {
 			return &kgo.Record{Value: fmt.Appendf(nil, `{"id":%d,"customer":%d}`, i, i%20)}
@@ -61,7 +64,7 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 	for name := range topics {
 		names = append(names, name)
 	}
-	k, _ := embedded(t, kfake.SeedTopics(3, append(names, "kept")...))
+	k, _ := clitest.Cluster(t, kfake.SeedTopics(3, append(names, "kept")...))
 	for name, record := range topics {
 		fill(t, k, name, 198, record)
 	}
@@ -105,31 +108,32 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 		{"baggage json:id enforce", false, "differ in header:baggage-tag"},
 		{"nested json:id enforce", false, "differ in json:a "},
 	} {
-		checkWith(t, "IDEMPOTENCY_KEYS="+c.rule)
+		clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS="+c.rule)
 		r := checkJSON(t)
 		if r.Ready != c.ready || !strings.Contains(faultsOf(r), c.says) || c.says == "" && strings.Contains(faultsOf(r), "newest") || strings.Contains(r.String(), "private") {
 			t.Errorf("%s: want ready=%t and %q:\n%s", c.rule, c.ready, c.says, &r)
 		}
 	}
-	checkWith(t, "IDEMPOTENCY_KEYS=typed json:id enforce", "IDEMPOTENCY_DELIVERY_HEADERS=type")
+	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=typed json:id enforce", "IDEMPOTENCY_DELIVERY_HEADERS=type")
 	if r := checkJSON(t); !r.Ready {
 		t.Errorf("new deliveries count as lost:\n%s", &r)
 	}
 }
 
 func TestCheckNamesTopicsWithTransactions(t *testing.T) {
-	k, _ := embedded(t)
-	client := auditProducer(t, k.ListenAddrs()[0], kgo.TransactionalID("shop"))
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
+	client := clitest.Producer(t, k.ListenAddrs()[0], kgo.TransactionalID("shop"))
 	if err := client.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
-	produceForAudit(t, client, "orders", *order(0), *order(5))
-	produceForAudit(t, client, "payments", *order(0), *order(5))
+	clitest.Produce(t, client, "orders", *order(0), *order(5))
+	clitest.Produce(t, client, "payments", *order(0), *order(5))
 	if err := client.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
 	fill(t, k, "payments", 1, order)
-	checkWith(t, "IDEMPOTENCY_KEYS=orders,payments json:customer enforce")
+	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=orders,payments json:customer enforce")
 	r := checkJSON(t)
 	for _, want := range []string{"of orders were all written in transactions, so the rule does nothing", "some of the newest records of payments were written in transactions"} {
 		if !r.Ready || !strings.Contains(faultsOf(r), want) {
@@ -144,15 +148,16 @@ func TestCheckNamesTopicsWithTransactions(t *testing.T) {
 }
 
 func TestCheckSaysWhyDeadLettersCannotWork(t *testing.T) {
+	t.Parallel()
 	expect := func(rule string, ready bool, says string) {
 		t.Helper()
-		checkWith(t, "IDEMPOTENCY_KEYS=orders json:id "+rule)
+		clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=orders json:id "+rule)
 		if r := checkJSON(t); r.Ready != ready || !strings.Contains(faultsOf(r), says) || says == "" && faultsOf(r) != "[] []" {
 			t.Errorf("%s: want ready=%t and %q:\n%s", rule, ready, says, &r)
 		}
 	}
-	k, _ := embedded(t)
-	admin := kadm.NewClient(auditProducer(t, k.ListenAddrs()[0]))
+	k, _ := clitest.Cluster(t)
+	admin := kadm.NewClient(clitest.Producer(t, k.ListenAddrs()[0]))
 	create := func(topic, setting, value string) {
 		if _, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{setting: &value}, topic); err != nil {
 			t.Fatal(err)
@@ -165,17 +170,18 @@ func TestCheckSaysWhyDeadLettersCannotWork(t *testing.T) {
 	expect("enforce dead-letter=small", true, "don't fit into the dead-letter topic small")
 	expect("enforce dead-letter=compacted", false, "the dead-letter topic compacted is compacted")
 	expect("observe dead-letter=compacted", true, "the dead-letter topic compacted is compacted")
-	checkWith(t, "IDEMPOTENCY_KEYS=orders json:id enforce dead-letter=missing")
+	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=orders json:id enforce dead-letter=missing")
 	if r := checkJSON(t); !strings.Contains(faultsOf(r), "the dead-letter topic missing does not exist") {
 		t.Errorf("%s", &r)
 	}
 
-	embedded(t, kfake.EnableSASL())
+	clitest.Cluster(t, kfake.EnableSASL())
 	expect("enforce dead-letter=payments", false, "no user of its own to write dead letters with")
 }
 
 // Oncegate's user has the rights that it needs, and no READ on the dead-letter topic.
 func TestCheckHasNoWarningForARightSetup(t *testing.T) {
+	t.Parallel()
 	allow := func(topic string, operations ...kmsg.ACLOperation) (all []kfake.ACL) {
 		for _, op := range operations {
 			all = append(all, kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: topic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: op, Allow: true})
@@ -186,10 +192,10 @@ func TestCheckHasNoWarningForARightSetup(t *testing.T) {
 		allow("orders", kmsg.ACLOperationWrite, kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs),
 		allow("payments", kmsg.ACLOperationWrite, kmsg.ACLOperationDescribeConfigs),
 	)
-	embedded(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "secret"), kfake.User("PLAIN", "gate", "secret", rights...))
+	clitest.Cluster(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "secret"), kfake.User("PLAIN", "gate", "secret", rights...))
 	const warning = "may write to payments, but not read"
 	for options, wantsWarning := range map[string]bool{"": true, " dead-letter=payments": false} {
-		checkWith(t, "UPSTREAM_SASL_MECHANISM=PLAIN", "UPSTREAM_SASL_USER=gate", "UPSTREAM_SASL_PASSWORD=secret", "IDEMPOTENCY_KEYS=orders json:id enforce"+options)
+		clitest.SetWithPorts(t, "UPSTREAM_SASL_MECHANISM=PLAIN", "UPSTREAM_SASL_USER=gate", "UPSTREAM_SASL_PASSWORD=secret", "IDEMPOTENCY_KEYS=orders json:id enforce"+options)
 		if r := checkJSON(t); !r.Ready || strings.Contains(faultsOf(r), warning) != wantsWarning {
 			t.Errorf("options %q:\n%s", options, &r)
 		}

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -40,6 +42,7 @@ func keepInSync(t *testing.T, k *kfake.Cluster, n int) {
 
 // Oncegate turns acks=1 into acks=all. So the check warns of topics where acks=all fails now.
 func TestCheckWarnsOfTooFewReplicas(t *testing.T) {
+	t.Parallel()
 	const rule = "IDEMPOTENCY_KEYS=orders header:id enforce"
 	for name, c := range map[string]struct {
 		minimum  string // min.insync.replicas; each partition has three replicas
@@ -62,9 +65,9 @@ func TestCheckWarnsOfTooFewReplicas(t *testing.T) {
 			if c.oldKafka {
 				opts = append(opts, kfake.MaxVersions(kversion.V3_6_0()))
 			}
-			k, _ := embedded(t, opts...)
+			k, _ := clitest.Cluster(t, opts...)
 			keepInSync(t, k, c.inSync)
-			checkWith(t, c.settings...)
+			clitest.SetWithPorts(t, c.settings...)
 			r := checkJSON(t)
 			var topics, remedy string
 			for _, w := range r.Warnings {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kfake"
 	"go.uber.org/zap"
 
@@ -21,7 +23,7 @@ import (
 // checkSays runs oncegate check, and reports whether it has this exit code and prints this text.
 func checkSays(t *testing.T, flags string, code int, text string) bool {
 	var out strings.Builder
-	return Run(t.Context(), strings.Fields("check "+flags), &out, &out) == code && strings.Contains(out.String(), text)
+	return clitest.Run(t, strings.Fields("check "+flags), &out, &out) == code && strings.Contains(out.String(), text)
 }
 
 // idleOncegate starts an Oncegate that does not ask its only broker again by itself.
@@ -40,11 +42,12 @@ func startIdle(t *testing.T, broker string, settings ...string) {
 	cfg := podSettings(t, append(settings, "UPSTREAM_BROKERS="+broker, "UPSTREAM_REFRESH=1h", "STATUS_PAGE=off")...)
 	ctx, terminate := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	go func() { served <- serve(ctx, cfg, zap.NewNop()) }()
+	go func() { served <- serve(ctx, clitest.Environ(t), cfg, zap.NewNop()) }()
 	t.Cleanup(func() { terminate(); <-served })
 }
 
 func TestCheckSaysThatTheBrokerIsGone(t *testing.T) {
+	t.Parallel()
 	broker := idleOncegate(t)
 	wait.Until(t, "the strict check succeeds", func() bool { return checkSays(t, "--strict", 0, "ready\n") })
 	broker.Close()
@@ -53,6 +56,7 @@ func TestCheckSaysThatTheBrokerIsGone(t *testing.T) {
 }
 
 func TestCheckSaysThatTheStoreIsDown(t *testing.T) {
+	t.Parallel()
 	store := redis.Start(t)
 	idleOncegate(t, "IDEMPOTENCY_KEYS=t json:id enforce", "IDEMPOTENCY_STORE=redis://"+store.Addr)
 	wait.Until(t, "the strict check succeeds", func() bool { return checkSays(t, "--strict", 0, "ready\n") })
@@ -67,19 +71,21 @@ func TestCheckSaysThatTheStoreIsDown(t *testing.T) {
 }
 
 func TestCheckSaysThatDeadLettersCanNotBeWritten(t *testing.T) {
-	broker, policy := auditBroker(t), "compact"
-	audited.CreateTopic(t, auditProducer(t, broker), "kept", 1, map[string]*string{"cleanup.policy": &policy})
+	t.Parallel()
+	broker, policy := clitest.Broker(t), "compact"
+	audited.CreateTopic(t, clitest.Producer(t, broker), "kept", 1, map[string]*string{"cleanup.policy": &policy})
 	startIdle(t, broker, "IDEMPOTENCY_KEYS=t json:id enforce dead-letter=kept")
 	wait.Until(t, "the strict check fails", func() bool { return checkSays(t, "--strict", 1, "batches with repeats get errors") })
 }
 
 // After an upgrade without a restart, the new binary asks the old process.
 func TestCheckOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
 	mux := http.NewServeMux()
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ready") })
 	old := httptest.NewServer(mux)
 	defer old.Close()
-	t.Setenv("ADMIN_ADDRESS", old.Listener.Addr().String())
+	clitest.Set(t, "ADMIN_ADDRESS="+old.Listener.Addr().String())
 	if !checkSays(t, "", 0, "ready\n") || !checkSays(t, "--strict", 1, "earlier release") || !checkSays(t, "--strict --json", 2, "takes no other argument") {
 		t.Error("only the strict check must fail")
 	}
@@ -87,6 +93,7 @@ func TestCheckOfAnEarlierRelease(t *testing.T) {
 
 // A running Oncegate keeps its old rules if their file breaks. Docker's health check must not fail then.
 func TestCheckWithABrokenFileOfRules(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "rules")
 	write := func(rules string) {
 		if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {

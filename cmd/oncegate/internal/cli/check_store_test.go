@@ -4,12 +4,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // 600 messages in a new topic count as ten a second. A day of their ids takes 147 MB.
 func TestCheckWarnsOfAStoreThatWillBeFull(t *testing.T) {
-	k, _ := embedded(t)
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
 	fill(t, k, "orders", 600, order)
 	server := redis.Start(t, "--appendonly", "yes")
 	for _, c := range []struct{ maxmemory, options, begins, says string }{
@@ -26,7 +29,7 @@ func TestCheckWarnsOfAStoreThatWillBeFull(t *testing.T) {
 			}
 		}
 		server.Do(t, "config", "set", "maxmemory", c.maxmemory)
-		checkWith(t, "IDEMPOTENCY_KEYS=orders json:meta.eventId "+c.options, "IDEMPOTENCY_STORE=redis://"+server.Addr)
+		clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=orders json:meta.eventId "+c.options, "IDEMPOTENCY_STORE=redis://"+server.Addr)
 		r := checkJSON(t)
 		if !strings.HasPrefix(r.String(), c.begins) || !strings.Contains(faultsOf(r), c.says) || c.says == "" && strings.Contains(faultsOf(r), "maxmemory") {
 			t.Errorf("%+v:\n%s", c, &r)
@@ -35,12 +38,13 @@ func TestCheckWarnsOfAStoreThatWillBeFull(t *testing.T) {
 }
 
 func TestCheckWarnsOfIDsFromBeforeTheRule(t *testing.T) {
-	k, _ := embedded(t)
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
 	store := "IDEMPOTENCY_STORE=redis://" + redis.Start(t, "--appendonly", "yes").Addr
 	const earlier, size = "ids of earlier messages in orders", "will put about 147 MB"
 	expect := func(want string, env ...string) {
 		t.Helper()
-		checkWith(t, append(env, "IDEMPOTENCY_KEYS=orders json:meta.eventId enforce")...)
+		clitest.SetWithPorts(t, append(env, "IDEMPOTENCY_KEYS=orders json:meta.eventId enforce")...)
 		r := checkJSON(t)
 		for _, text := range []string{earlier, size} {
 			if !r.Ready || strings.Contains(faultsOf(r), text) != (text == want) {
@@ -57,7 +61,8 @@ func TestCheckWarnsOfIDsFromBeforeTheRule(t *testing.T) {
 }
 
 func TestCheckSaysThatMSETEXIsAskedForInVain(t *testing.T) {
-	k, _ := embedded(t)
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
 	fill(t, k, "orders", 10, order)
 	server := redis.Start(t, "--appendonly", "yes")
 	with := redis.Edit(t, server.Addr, func(_ int, command []string) []string { return redis.Whole.Script(command) })
@@ -68,7 +73,7 @@ func TestCheckSaysThatMSETEXIsAskedForInVain(t *testing.T) {
 		return command
 	})
 	for store, warnings := range map[string]int{without: 0, with + "?msetex=on": 0, without + "?msetex=on": 1} {
-		checkWith(t, "IDEMPOTENCY_KEYS=orders json:meta.eventId enforce", "IDEMPOTENCY_STORE=redis://"+store)
+		clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=orders json:meta.eventId enforce", "IDEMPOTENCY_STORE=redis://"+store)
 		r := checkJSON(t)
 		if !strings.HasPrefix(r.String(), "Ready") || strings.Count(r.String(), "one MSETEX") != warnings {
 			t.Errorf("%s:\n%s", store, &r)

@@ -5,12 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -36,7 +39,7 @@ func checkFile(example string) string {
 func checked(t *testing.T, example string, code int, named ...string) string {
 	t.Helper()
 	var stdout, stderr strings.Builder
-	if got := Run(t.Context(), []string{"check", "kafka"}, &stdout, &stderr); got != code || stderr.Len() > 0 {
+	if got := clitest.Run(t, []string{"check", "kafka"}, &stdout, &stderr); got != code || stderr.Len() > 0 {
 		t.Errorf("exit code %d, want %d; %s\n%s", got, code, stderr.String(), stdout.String())
 	}
 	text := strings.NewReplacer(named...).Replace(stdout.String())
@@ -44,52 +47,18 @@ func checked(t *testing.T, example string, code int, named ...string) string {
 	return text
 }
 
-// embedded starts an embedded cluster of three brokers. names are pairs for checked.
-func embedded(t *testing.T, opts ...kfake.Opt) (k *kfake.Cluster, names []string) {
-	t.Helper()
-	k, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(3), kfake.ClusterID("5L6g3nShT-eMCtK--X86sw"), kfake.SeedTopics(3, "orders", "payments"), kfake.MaxVersions(kversion.V3_9_0())}, opts...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(k.Close)
-	for i, addr := range k.ListenAddrs() {
-		names = append(names, addr, fmt.Sprintf("kafka-%d:9092", i))
-	}
-	addrs := k.ListenAddrs()
-	checkWith(t, "UPSTREAM_BROKERS="+strings.Join(addrs[:min(2, len(addrs))], ","))
-	return k, names
-}
-
-// checkWith sets the environment for a check.
-func checkWith(t *testing.T, settings ...string) {
-	t.Helper()
-	port, err := kafka.FreePorts(5)
-	if err != nil {
-		t.Fatal(err)
-	}
-	free := []string{
-		fmt.Sprintf("LISTEN_ADDRESS=127.0.0.1:%d", port), fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d", port+1),
-		fmt.Sprintf("BROKER_LISTEN_BASE=%d", port+2), "BROKER_LISTEN_COUNT=3",
-	}
-	for _, s := range append(free, settings...) {
-		name, value, _ := strings.Cut(s, "=")
-		t.Setenv(name, value)
-	}
-}
-
-func TestMain(m *testing.M) { os.Exit(kafka.Main(m)) }
-
 func TestCheckKafka(t *testing.T) {
+	t.Parallel()
 	t.Run("no idempotence", func(t *testing.T) {
 		versions := kversion.V3_9_0()
 		for _, key := range []kmsg.Key{kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.EndTxn} {
 			versions.SetMaxKeyVersion(int16(key), -1)
 		}
-		_, names := embedded(t, kfake.MaxVersions(versions))
+		_, names := clitest.Cluster(t, kfake.MaxVersions(versions))
 		checked(t, "no idempotence", 0, names...)
 	})
 	t.Run("no login, old Kafka", func(t *testing.T) {
-		_, names := embedded(t, kfake.MaxVersions(kversion.V2_7_0()), kfake.EnableSASL())
+		_, names := clitest.Cluster(t, kfake.MaxVersions(kversion.V2_7_0()), kfake.EnableSASL())
 		checked(t, "no login, old Kafka", 0, names...)
 	})
 	t.Run("wrong port", func(t *testing.T) {
@@ -98,12 +67,12 @@ func TestCheckKafka(t *testing.T) {
 			t.Fatal(err)
 		}
 		addr := fmt.Sprintf("127.0.0.1:%d", port)
-		checkWith(t, "UPSTREAM_BROKERS="+addr)
+		clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+addr)
 		checked(t, "wrong port", 1, addr, "kafka-1:9093")
 	})
 	t.Run("one broker unreachable", func(t *testing.T) {
 		var listeners []net.Listener
-		_, names := embedded(t, kfake.ListenFn(func(network, addr string) (net.Listener, error) {
+		_, names := clitest.Cluster(t, kfake.ListenFn(func(network, addr string) (net.Listener, error) {
 			l, err := net.Listen(network, addr)
 			listeners = append(listeners, l)
 			return l, err
@@ -118,11 +87,11 @@ func TestCheckKafka(t *testing.T) {
 		}
 		addr := fmt.Sprintf("127.0.0.1:%d", first)
 		// Its upstream is itself, so it never gets an answer.
-		checkWith(t, "LISTEN_ADDRESS="+addr, "BROKER_LISTEN_COUNT=2", fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d", first+3), "UPSTREAM_BROKERS="+addr)
+		clitest.SetWithPorts(t, "LISTEN_ADDRESS="+addr, "BROKER_LISTEN_COUNT=2", fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d", first+3), "UPSTREAM_BROKERS="+addr)
 		ctx, end := context.WithCancel(t.Context())
 		ended := make(chan int, 1)
 		var log strings.Builder
-		go func() { ended <- runServe(ctx, os.Environ(), &log) }()
+		go func() { ended <- Run(ctx, clitest.Environ(t), nil, io.Discard, &log) }()
 		defer func() {
 			end()
 			if code := <-ended; code != 0 {
@@ -130,7 +99,7 @@ func TestCheckKafka(t *testing.T) {
 			}
 		}()
 		wait.Until(t, "it listens", func() bool {
-			conn, err := net.Dial("tcp", os.Getenv("ADMIN_ADDRESS")) // it is the last to open
+			conn, err := net.Dial("tcp", clitest.Environ(t).Get("ADMIN_ADDRESS")) // it is the last to open
 			if err == nil {
 				conn.Close()
 			}
@@ -144,7 +113,7 @@ func TestCheckKafka(t *testing.T) {
 func checkJSON(t *testing.T) (r check.Report) {
 	t.Helper()
 	var stdout, stderr strings.Builder
-	code := Run(t.Context(), []string{"check", "kafka", "--json"}, &stdout, &stderr)
+	code := clitest.Run(t, []string{"check", "kafka", "--json"}, &stdout, &stderr)
 	if err := json.Unmarshal([]byte(stdout.String()), &r); err != nil || (code == 0) != r.Ready {
 		t.Fatalf("%v, exit code %d\n%s%s", err, code, stdout.String(), stderr.String())
 	}
@@ -154,7 +123,8 @@ func checkJSON(t *testing.T) (r check.Report) {
 // A bootstrap address that Kafka doesn't give to clients may fail. A broker that was just started
 // gives no producer id at first.
 func TestCheckIsPatient(t *testing.T) {
-	k, _ := embedded(t)
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
 	var asked atomic.Int32
 	k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
@@ -166,7 +136,7 @@ func TestCheckIsPatient(t *testing.T) {
 		}
 		return resp, nil, n < 5
 	})
-	t.Setenv("UPSTREAM_BROKERS", "127.0.0.1:1,"+k.ListenAddrs()[0])
+	clitest.Set(t, "UPSTREAM_BROKERS=127.0.0.1:1,"+k.ListenAddrs()[0])
 	r := checkJSON(t)
 	if !r.Ready || len(r.Warnings) != 1 || !strings.HasPrefix(r.Warnings[0].Text, "127.0.0.1:1 can't be used") || r.Cluster.ProducerIDs != check.Yes {
 		t.Errorf("%+v\n%v", r, &r)
@@ -175,7 +145,8 @@ func TestCheckIsPatient(t *testing.T) {
 
 // Brokers can differ while a cluster is being upgraded.
 func TestCheckAsksEachBroker(t *testing.T) {
-	k, _ := embedded(t)
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
 	k.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
 		switch k.CurrentNode() {
@@ -197,9 +168,10 @@ func TestCheckAsksEachBroker(t *testing.T) {
 }
 
 func TestCheckFindsTwoClusters(t *testing.T) {
-	one, _ := embedded(t)
-	other, _ := embedded(t, kfake.ClusterID("another"))
-	t.Setenv("UPSTREAM_BROKERS", one.ListenAddrs()[0]+","+other.ListenAddrs()[0])
+	t.Parallel()
+	one, _ := clitest.Cluster(t)
+	other, _ := clitest.Cluster(t, kfake.ClusterID("another"))
+	clitest.Set(t, "UPSTREAM_BROKERS="+one.ListenAddrs()[0]+","+other.ListenAddrs()[0])
 	if r := checkJSON(t); len(r.Problems) != 1 || !strings.Contains(r.Problems[0].Text, other.ListenAddrs()[0]+" leads to another") {
 		t.Errorf("%+v", r)
 	}
@@ -207,11 +179,12 @@ func TestCheckFindsTwoClusters(t *testing.T) {
 
 // All faults of the settings are found at once, also those in files and ports.
 func TestCheckFindsWrongSettings(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, []byte("no colon"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	k, _ := embedded(t)
+	k, _ := clitest.Cluster(t)
 	for _, c := range []struct {
 		set  []string
 		want []string // one for each problem and warning
@@ -226,7 +199,7 @@ func TestCheckFindsWrongSettings(t *testing.T) {
 		{[]string{"LISTEN_ADDRESS=" + k.ListenAddrs()[0]}, []string{"address already in use"}},
 	} {
 		t.Run(c.want[0], func(t *testing.T) {
-			checkWith(t, c.set...)
+			clitest.SetWithPorts(t, c.set...)
 			r := checkJSON(t)
 			found := append(r.Problems, r.Warnings...)
 			for i, want := range c.want {
@@ -239,6 +212,7 @@ func TestCheckFindsWrongSettings(t *testing.T) {
 }
 
 func TestCheckNamesAKernelThatDoesNotTell(t *testing.T) {
+	t.Parallel()
 	r := check.New()
 	if checkStamps(true, errors.New("no SIOCOUTQ"), r); !r.Ready || len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0].Do, "gVisor") {
 		t.Errorf("%+v", r)
@@ -267,23 +241,23 @@ func TestCheckRealKafka_Slow(t *testing.T) {
 	plain := "UPSTREAM_BROKERS=" + strings.Join(k.Bootstrap(), ",")
 	login := []string{"UPSTREAM_BROKERS=" + strings.Join(k.Addrs(sasl), ","), "UPSTREAM_SASL_MECHANISM=SCRAM-SHA-256", "UPSTREAM_SASL_USER=" + user, "UPSTREAM_SASL_PASSWORD=" + password}
 	t.Run("good", func(t *testing.T) {
-		checkWith(t, plain)
+		clitest.SetWithPorts(t, plain)
 		checked(t, "good", 0, names...)
 	})
 	t.Run("TLS on a plaintext port", func(t *testing.T) {
-		checkWith(t, plain, "UPSTREAM_TLS=on")
+		clitest.SetWithPorts(t, plain, "UPSTREAM_TLS=on")
 		checked(t, "TLS on a plaintext port", 1, names...)
 	})
 	t.Run("no login", func(t *testing.T) {
-		checkWith(t, login[0])
+		clitest.SetWithPorts(t, login[0])
 		checked(t, "no login", 0, names...)
 	})
 	t.Run("wrong password", func(t *testing.T) {
-		checkWith(t, append(login, "UPSTREAM_SASL_PASSWORD=wrong")...)
+		clitest.SetWithPorts(t, append(login, "UPSTREAM_SASL_PASSWORD=wrong")...)
 		checked(t, "wrong password", 1, names...)
 	})
 	t.Run("no ACL", func(t *testing.T) {
-		checkWith(t, login...)
+		clitest.SetWithPorts(t, login...)
 		checked(t, "no ACL", 1, names...)
 	})
 	t.Run("no right to read", func(t *testing.T) {
@@ -291,7 +265,7 @@ func TestCheckRealKafka_Slow(t *testing.T) {
 		if _, err := k.Admin().CreateACLs(t.Context(), acl); err != nil {
 			t.Fatal(err)
 		}
-		checkWith(t, login...)
+		clitest.SetWithPorts(t, login...)
 		checked(t, "no right to read", 0, names...)
 	})
 	t.Run("short retention", func(t *testing.T) {
@@ -299,7 +273,7 @@ func TestCheckRealKafka_Slow(t *testing.T) {
 		if _, err := k.Admin().AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.ms", Value: &short}}, "payments"); err != nil {
 			t.Fatal(err)
 		}
-		checkWith(t, plain, "IDEMPOTENCY_KEYS=* header:idempotency-key enforce")
+		clitest.SetWithPorts(t, plain, "IDEMPOTENCY_KEYS=* header:idempotency-key enforce")
 		checked(t, "short retention", 0, names...)
 	})
 }

@@ -2,15 +2,21 @@ package cli
 
 import (
 	"context"
+	"os"
 	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
+
+func TestMain(m *testing.M) { os.Exit(clitest.Main(m, Run)) }
 
 // Help and flags are understood in the order in which people write them.
 func TestCommandLines(t *testing.T) {
-	k, _ := embedded(t)
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
 	broker := k.ListenAddrs()[0]
-	checkWith(t, "UPSTREAM_BROKERS=")
+	clitest.SetWithPorts(t, "UPSTREAM_BROKERS=")
 	for line, want := range map[string]struct {
 		code int
 		says string
@@ -26,7 +32,7 @@ func TestCommandLines(t *testing.T) {
 		"--brokers":                                     {2, "needs an argument"},
 	} {
 		var stdout, stderr strings.Builder
-		code := Run(t.Context(), strings.Fields(line), &stdout, &stderr)
+		code := clitest.Run(t, strings.Fields(line), &stdout, &stderr)
 		out := &stdout
 		if want.code != 0 {
 			out = &stderr
@@ -39,7 +45,7 @@ func TestCommandLines(t *testing.T) {
 		ended, end := context.WithCancel(t.Context())
 		end()
 		var log strings.Builder
-		if code := Run(ended, strings.Fields(line+broker), &log, &log); code != 0 || !strings.Contains(log.String(), `"upstream":["`+broker) {
+		if code := Run(ended, clitest.Environ(t), strings.Fields(line+broker), &log, &log); code != 0 || !strings.Contains(log.String(), `"upstream":["`+broker) {
 			t.Errorf("%s: exit code %d:\n%s", line, code, &log)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 )
 
 func TestMissingDeadLettersStopWritesOnlyUnderEnforce(t *testing.T) {
+	t.Parallel()
 	for mode, want := range map[string]notice.Level{"observe": notice.Info, "enforce": notice.WritesFail} {
 		t.Run(mode, func(t *testing.T) {
 			broker := fake.Start(t, kfake.SeedTopics(1, "a"), kfake.BrokerConfigs(map[string]string{"auto.create.topics.enable": "false"}))

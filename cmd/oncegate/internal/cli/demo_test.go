@@ -129,6 +129,7 @@ func TestDemoStays_Slow(t *testing.T) {
 
 // Ctrl-C in the middle is no error to explain.
 func TestDemoInterrupted(t *testing.T) {
+	t.Parallel()
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	var stderr bytes.Buffer
@@ -139,6 +140,7 @@ func TestDemoInterrupted(t *testing.T) {
 
 // Each number is in its own place in the table.
 func TestDemoTable(t *testing.T) {
+	t.Parallel()
 	var r demo.Result
 	r.Without = demo.Count{AcksLost: 11, Duplicates: 12, Lost: 13}
 	r.With.Count, r.With.RescuedByOncegate = demo.Count{AcksLost: 21, Duplicates: 22, Lost: 23}, 24

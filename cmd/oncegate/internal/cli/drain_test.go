@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
@@ -21,6 +23,7 @@ import (
 // A shutdown takes no longer than DRAIN_TIMEOUT, even if the broker hangs while a
 // batch and Oncegate's own requests are in flight.
 func TestDrainEndsWhileTheBrokerHangs(t *testing.T) {
+	t.Parallel()
 	wait.Quick(t, "the shutdown", 5*time.Second, func() time.Duration { return drainWhileHanging(t) })
 }
 
@@ -48,7 +51,7 @@ func drainWhileHanging(t *testing.T) time.Duration {
 	ctx, terminate := context.WithCancel(t.Context())
 	defer terminate()
 	served := make(chan error, 1)
-	go func() { served <- serve(ctx, &cfg, zap.NewNop()) }()
+	go func() { served <- serve(ctx, clitest.Environ(t), &cfg, zap.NewNop()) }()
 	wait.Until(t, "it listens", func() bool {
 		c, err := net.Dial("tcp", listen)
 		if err == nil {

@@ -5,11 +5,13 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 func TestFlagsOfInjectAndRedirectAsPeopleTypeThem(t *testing.T) {
 	t.Setenv("HOME", "/home/me")
-	c, err := parseInjectFlags([]string{"--sidecar=~/s.json", `--certificates="/tls"`, "--validity", "30d", "--listen=https://*:443/"}, io.Discard)
+	c, err := parseInjectFlags(clitest.Environ(t), []string{"--sidecar=~/s.json", `--certificates="/tls"`, "--validity", "30d", "--listen=https://*:443/"}, io.Discard)
 	if err != nil || c.Sidecar != "/home/me/s.json" || c.Certificates != "/tls" || c.Validity != 720*time.Hour || c.Listen != ":443" {
 		t.Errorf("%+v, %v", c, err)
 	}

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
@@ -28,8 +30,8 @@ func startOnDisk(t *testing.T, broker, dir string) *onDisk {
 	ctx, cancel := context.WithCancel(t.Context())
 	var err error
 	ended := make(chan struct{})
-	go func() { defer close(ended); err = serve(ctx, cfg, zap.New(core)) }()
-	g := &onDisk{watched{t, string(cfg.AdminAddress), logs}, auditProducer(t, string(cfg.ListenAddress)), nil}
+	go func() { defer close(ended); err = serve(ctx, clitest.Environ(t), cfg, zap.New(core)) }()
+	g := &onDisk{watched{t, string(cfg.AdminAddress), logs}, clitest.Producer(t, string(cfg.ListenAddress)), nil}
 	g.stop = func() { g.producer.Close(); cancel(); <-ended }
 	t.Cleanup(g.stop)
 	wait.Until(t, "it is ready", func() bool {
@@ -44,7 +46,7 @@ func startOnDisk(t *testing.T, broker, dir string) *onDisk {
 }
 
 func (g *onDisk) pay(id string) {
-	produceForAudit(g.t, g.producer, "payments", kgo.Record{Key: []byte(id), Value: []byte("12.50")})
+	clitest.Produce(g.t, g.producer, "payments", kgo.Record{Key: []byte(id), Value: []byte("12.50")})
 }
 
 // expectVerdict looks only once, since not even the first verdict may be a false all-clear.
@@ -56,10 +58,11 @@ func (g *onDisk) expectVerdict(want notice.Level) {
 }
 
 func TestRestartOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	if !disk.InOwnMounts(t) {
 		return
 	}
-	broker, d := auditBroker(t, "payments"), disk.Small(t, "size=16m")
+	broker, d := clitest.Broker(t, "payments"), disk.Small(t, "size=16m")
 	g := startOnDisk(t, broker, d.Dir)
 	g.pay("a")
 	g.expectVerdict(notice.Protected)
@@ -71,7 +74,7 @@ func TestRestartOnAFullDisk(t *testing.T) {
 	for _, id := range []string{"a", "b", "b"} {
 		g.pay(id)
 	}
-	expectRecords(t, broker, "payments", 2)
+	clitest.ExpectRecords(t, broker, "payments", 2)
 	g.expectVerdict(notice.NotProtected)
 
 	d.Free()
@@ -82,15 +85,16 @@ func TestRestartOnAFullDisk(t *testing.T) {
 	g = startOnDisk(t, broker, d.Dir)
 	g.pay("a")
 	g.pay("c")
-	expectRecords(t, broker, "payments", 3)
+	clitest.ExpectRecords(t, broker, "payments", 3)
 }
 
 // The disk does not even have room for STATE_DIR itself.
 func TestFirstStartOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	if !disk.InOwnMounts(t) {
 		return
 	}
-	broker, d := auditBroker(t, "payments"), disk.Small(t, "size=16m,nr_inodes=20")
+	broker, d := clitest.Broker(t, "payments"), disk.Small(t, "size=16m,nr_inodes=20")
 	d.FillWithFiles()
 	g := startOnDisk(t, broker, filepath.Join(d.Dir, "state"))
 	g.expectVerdict(notice.NotProtected)
@@ -99,5 +103,5 @@ func TestFirstStartOnAFullDisk(t *testing.T) {
 	}
 	g.pay("a")
 	g.pay("a")
-	expectRecords(t, broker, "payments", 1)
+	clitest.ExpectRecords(t, broker, "payments", 1)
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/oncegate/oncegate/internal/config"
 )
 
@@ -13,7 +15,7 @@ import (
 func TestHelpForRules(t *testing.T) {
 	t.Parallel()
 	var help strings.Builder
-	if code := Run(t.Context(), []string{"help", "rules"}, &help, &help); code != 0 {
+	if code := clitest.Run(t, []string{"help", "rules"}, &help, &help); code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, &help)
 	}
 	rules := []string{regexp.MustCompile(`IDEMPOTENCY_KEYS='(.*)'`).FindStringSubmatch(help.String())[1]}

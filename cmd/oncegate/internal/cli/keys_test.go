@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -23,6 +25,7 @@ import (
 // The rules for keys follow their file. A file with faults changes nothing, and the log has all
 // of them.
 func TestWatchKeyRules(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "rules")
 	write := func(text string) {
 		t.Helper()
@@ -34,10 +37,10 @@ func TestWatchKeyRules(t *testing.T) {
 		}
 	}
 	write("a key observe")
-	t.Setenv("IDEMPOTENCY_KEYS_FILE", file)
-	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "x-try-* attempt")
-	t.Setenv("UPSTREAM_BROKERS", "a:1")
-	cfg, _, err := config.Load(os.Environ())
+	clitest.Set(t, "IDEMPOTENCY_KEYS_FILE="+file)
+	clitest.Set(t, "IDEMPOTENCY_DELIVERY_HEADERS=x-try-* attempt")
+	clitest.Set(t, "UPSTREAM_BROKERS=a:1")
+	cfg, _, err := config.Load(clitest.Environ(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +49,7 @@ func TestWatchKeyRules(t *testing.T) {
 	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
 	defer stop()
 	use := func(r config.KeyRules) { used <- keyRules(r) }
-	go followFiles(ctx, nil, &rulesFile{cfg: &cfg, use: use, page: new(telemetry.Warnings), log: zap.New(core)})
+	go followFiles(ctx, nil, &rulesFile{env: clitest.Environ(t), cfg: &cfg, use: use, page: new(telemetry.Warnings), log: zap.New(core)})
 
 	write("a key on\nb/c key observe")
 	const faults = `IDEMPOTENCY_KEYS_FILE, rule 1: "on" is neither observe nor enforce; IDEMPOTENCY_KEYS_FILE, rule 2: "b/c" can't be the name of a topic; * stands for any characters`
@@ -70,9 +73,10 @@ func TestWatchKeyRules(t *testing.T) {
 }
 
 func TestDeliveryHeaders(t *testing.T) {
-	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "try")
-	t.Setenv("UPSTREAM_BROKERS", "a:1")
-	cfg, _, err := config.Load(append(os.Environ(), "IDEMPOTENCY_KEYS=a header:id enforce"))
+	t.Parallel()
+	clitest.Set(t, "IDEMPOTENCY_DELIVERY_HEADERS=try")
+	clitest.Set(t, "UPSTREAM_BROKERS=a:1")
+	cfg, _, err := config.Load(append(clitest.Environ(t), "IDEMPOTENCY_KEYS=a header:id enforce"))
 	if err != nil || keyConfig(&cfg, zap.NewNop()).Rules[0].Deliveries != "try" {
 		t.Errorf("%+v, %v", cfg.IdempotencyKeys, err)
 	}
@@ -102,18 +106,19 @@ func TestEachRuleIsLogged(t *testing.T) {
 
 // A registry whose files are wrong stops only the rules that need it, also later ones.
 func TestARegistryThatCanNotBeUsed(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "rules")
 	load := func(rules string) *config.Config {
 		if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		cfg, _, err := config.Load(os.Environ())
+		cfg, _, err := config.Load(clitest.Environ(t))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return &cfg
 	}
-	checkWith(t, "UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS_FILE="+file, "SCHEMA_REGISTRY_URL=https://127.0.0.1:1", "SCHEMA_REGISTRY_TLS_CA_FILE="+file)
+	clitest.SetWithPorts(t, "UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_KEYS_FILE="+file, "SCHEMA_REGISTRY_URL=https://127.0.0.1:1", "SCHEMA_REGISTRY_TLS_CA_FILE="+file)
 	cfg, warned := load("a key observe"), ""
 	if registry, err := setup.RegistryForRules(cfg, zap.NewNop(), func(text string) { warned = text }); registry != nil || err != nil || !strings.Contains(warned, "TLS_CA_FILE") {
 		t.Errorf("%v, %v, %q", registry, err, warned)
@@ -122,7 +127,7 @@ func TestARegistryThatCanNotBeUsed(t *testing.T) {
 		t.Error("a rule with avro: starts")
 	}
 	core, logs := observer.New(zap.InfoLevel)
-	go followFiles(t.Context(), nil, &rulesFile{cfg: cfg, use: func(config.KeyRules) {}, page: new(telemetry.Warnings), log: zap.New(core)})
+	go followFiles(t.Context(), nil, &rulesFile{env: clitest.Environ(t), cfg: cfg, use: func(config.KeyRules) {}, page: new(telemetry.Warnings), log: zap.New(core)})
 	wait.Until(t, "the file is read", func() bool { return logs.Len() > 0 })
 	if got := fmt.Sprint(logs.All()[0].ContextMap()); !strings.Contains(got, "restart Oncegate") {
 		t.Error(got)

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kfake"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -26,10 +28,7 @@ func podSettings(t *testing.T, more ...string) *config.Config {
 		t.Fatal(err)
 	}
 	environ := append(more, fmt.Sprintf("LISTEN_ADDRESS=127.0.0.1:%d", port), "BROKER_LISTEN_COUNT=1", fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d", port+3))
-	for _, one := range environ {
-		name, value, _ := strings.Cut(one, "=")
-		t.Setenv(name, value)
-	}
+	clitest.Set(t, environ...)
 	cfg, _, err := config.Load(environ)
 	if err != nil {
 		t.Fatal(err)
@@ -37,23 +36,24 @@ func podSettings(t *testing.T, more ...string) *config.Config {
 	return &cfg
 }
 
-func probe(t *testing.T, args ...string) int { return Run(t.Context(), args, io.Discard, io.Discard) }
+func probe(t *testing.T, args ...string) int { return clitest.Run(t, args, io.Discard, io.Discard) }
 
 // Behind a mesh whose proxy has not started, Kafka can't be reached. `check --live` succeeds then.
 func TestAliveWithoutKafka(t *testing.T) {
+	t.Parallel()
 	cfg := podSettings(t, "UPSTREAM_BROKERS=127.0.0.1:1")
 	if code := probe(t, "check", "--live"); code != 1 {
 		t.Fatalf("before the start, the exit code is %d", code)
 	}
 	ctx, terminate := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	go func() { served <- serve(ctx, cfg, zap.NewNop()) }()
+	go func() { served <- serve(ctx, clitest.Environ(t), cfg, zap.NewNop()) }()
 	defer func() { terminate(); <-served }()
 	wait.Until(t, "it is alive", func() bool { return probe(t, "check", "--live") == 0 })
 	if code := probe(t, "check"); code != 1 {
 		t.Errorf("without Kafka, check has the exit code %d", code)
 	}
-	t.Setenv("IDEMPOTENCY_KEYS_FILE", "/gone")
+	clitest.Set(t, "IDEMPOTENCY_KEYS_FILE=/gone")
 	if code := probe(t, "check", "--live"); code != 0 {
 		t.Errorf("after a file has gone, the exit code is %d", code)
 	}
@@ -61,6 +61,7 @@ func TestAliveWithoutKafka(t *testing.T) {
 
 // During DRAIN_DELAY, Oncegate says that it is not ready, but still serves new connections.
 func TestDrainDelay(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +95,7 @@ func TestDrainDelay(t *testing.T) {
 	ctx, terminate := context.WithCancel(t.Context())
 	defer terminate()
 	served := make(chan error, 1)
-	go func() { served <- serve(ctx, cfg, zap.New(core, zap.Hooks(during))) }()
+	go func() { served <- serve(ctx, clitest.Environ(t), cfg, zap.New(core, zap.Hooks(during))) }()
 	wait.Until(t, "it is ready", func() bool { return probe(t, "check") == 0 })
 	terminate()
 	if err := <-served; err != nil || waited < 200*time.Millisecond {

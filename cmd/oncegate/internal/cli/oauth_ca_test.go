@@ -20,6 +20,7 @@ import (
 
 // The token endpoint has a CA of its own. The brokers' CAs don't count for it.
 func TestCAOfTheTokenEndpoint(t *testing.T) {
+	t.Parallel()
 	endpoint := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintf(w, `{"access_token":"for-%s"}`, req.FormValue("audience"))

@@ -3,6 +3,8 @@ package cli
 import (
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -11,12 +13,12 @@ import (
 // Another Oncegate has skipped the conflicts, before this one has started.
 func TestOpenConflictsAreCountedUnderTheCurrentRule(t *testing.T) {
 	const rule = "payments json:id enforce dead-letter=skipped compare=json:amount"
-	broker, store := auditBroker(t, "payments", "skipped"), redis.Start(t)
-	job := auditProducer(t, gateBefore(t, broker, "IDEMPOTENCY_KEYS="+rule))
-	produceForAudit(t, job, "payments", sentPayment("a", "1", 5, 0))
-	produceForAudit(t, job, "payments", sentPayment("a", "1", 6, 1), sentPayment("a", "2", 6, 2))
+	broker, store := clitest.Broker(t, "payments", "skipped"), redis.Start(t)
+	job := clitest.Producer(t, clitest.GateBefore(t, broker, "IDEMPOTENCY_KEYS="+rule))
+	clitest.Produce(t, job, "payments", clitest.Payment("a", "1", 5, 0))
+	clitest.Produce(t, job, "payments", clitest.Payment("a", "1", 6, 1), clitest.Payment("a", "2", 6, 2))
 
-	file := fileWith(t, rule)
+	file := clitest.FileWith(t, rule)
 	pod := startWatchedBefore(t, broker, "IDEMPOTENCY_KEYS_FILE="+file, "IDEMPOTENCY_STORE=redis://"+store.Addr)
 	const uncounted = -1
 	for _, step := range []struct {

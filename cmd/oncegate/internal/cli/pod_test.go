@@ -10,6 +10,7 @@ import (
 
 // A sidecar repeats the injector's warnings in its log and on its page.
 func TestWarningsAboutThePod(t *testing.T) {
+	t.Parallel()
 	w := startWatched(t, "POD_WARNINGS=container app uses port 9191\nthe pod loses its QoS class")
 	page := w.notices()
 	if !strings.Contains(page, "uses port 9191") || !strings.Contains(page, "QoS class") || w.logs.FilterMessageSnippet("the injector has warned").Len() != 2 {
@@ -18,6 +19,7 @@ func TestWarningsAboutThePod(t *testing.T) {
 }
 
 func TestOnlyAnIgnoredAnnotationLeavesAPodUnprotected(t *testing.T) {
+	t.Parallel()
 	for warning, want := range map[string]notice.Level{
 		"so that the pod keeps its QoS class Guaranteed, the sidecar gets 250m of cpu":       notice.Info,
 		"istio-proxy is not a native sidecar":                                                notice.Info,
@@ -43,6 +45,7 @@ func (w *watched) levelOf(kind *notice.Kind) notice.Level {
 
 // The sidecar knows its rules and its store, also where the injector could only guess.
 func TestIDsOfAPod(t *testing.T) {
+	t.Parallel()
 	const guess = "POD_WARNINGS=if IDEMPOTENCY_KEYS_FILE has a rule with enforce, " + inject.OwnIDs
 	for name, c := range map[string]struct {
 		settings []string

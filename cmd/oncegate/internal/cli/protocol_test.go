@@ -2,10 +2,12 @@ package cli
 
 import (
 	"flag"
+	"io"
 	"net"
-	"os"
 	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -16,14 +18,16 @@ var update = flag.Bool("update", false, "rewrite the expected output in testdata
 
 // The table that the documentation links to is what the command prints.
 func TestProtocolDocs(t *testing.T) {
+	t.Parallel()
 	docs.CheckFile(t, "testdata/protocol.txt", protocolTable(), *update,
 		"go test ./cmd/oncegate/internal/cli -run ProtocolDocs -update")
 }
 
 // The command prints one line for each api key.
 func TestProtocolCommand(t *testing.T) {
+	t.Parallel()
 	var stdout, stderr strings.Builder
-	if code := Run(t.Context(), []string{"protocol"}, &stdout, &stderr); code != 0 || stderr.Len() > 0 {
+	if code := clitest.Run(t, []string{"protocol"}, &stdout, &stderr); code != 0 || stderr.Len() > 0 {
 		t.Fatalf("code %d\n%s", code, stderr.String())
 	}
 	keys := 0
@@ -59,6 +63,7 @@ func collapse(text string) string {
 
 // The usage lists each command once.
 func TestUsage(t *testing.T) {
+	t.Parallel()
 	seen := make(map[string]bool)
 	for line := range strings.Lines(usage) {
 		words := strings.Fields(line)
@@ -75,13 +80,14 @@ func TestUsage(t *testing.T) {
 		t.Errorf("only %d commands: %v", len(seen), seen)
 	}
 	var stdout, stderr strings.Builder
-	if code := Run(t.Context(), []string{"nonsense"}, &stdout, &stderr); code != 2 || !strings.Contains(stderr.String(), usage) {
+	if code := clitest.Run(t, []string{"nonsense"}, &stdout, &stderr); code != 2 || !strings.Contains(stderr.String(), usage) {
 		t.Errorf("an unknown command: code %d\n%s", code, stderr.String())
 	}
 }
 
 // Wrong arguments cause a clear error. Asking for help is no error.
 func TestArguments(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		args string
 		code int
@@ -97,7 +103,7 @@ func TestArguments(t *testing.T) {
 		{"demo json", 2, `"json" is not a flag; flags begin with --`},
 	} {
 		var out strings.Builder
-		if code := Run(t.Context(), strings.Fields(c.args), &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {
+		if code := clitest.Run(t, strings.Fields(c.args), &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%s: code %d\n%s", c.args, code, out.String())
 		}
 	}
@@ -105,11 +111,12 @@ func TestArguments(t *testing.T) {
 
 // The settings are listed even if there are errors in them.
 func TestConfigWithErrors(t *testing.T) {
-	t.Setenv("UPSTREAM_BROKERS", "")
-	t.Setenv("UPSTREAM_BROKER", "kafka:9092")
-	t.Setenv("LOG_LEVEL", "loud")
+	t.Parallel()
+	clitest.Set(t, "UPSTREAM_BROKERS=")
+	clitest.Set(t, "UPSTREAM_BROKER=kafka:9092")
+	clitest.Set(t, "LOG_LEVEL=loud")
 	var stdout, stderr strings.Builder
-	if code := Run(t.Context(), []string{"config"}, &stdout, &stderr); code != 2 {
+	if code := clitest.Run(t, []string{"config"}, &stdout, &stderr); code != 2 {
 		t.Errorf("code %d", code)
 	}
 	if got := collapse(stdout.String()); !strings.Contains(got, "UPSTREAM_BROKERS default (not set)\n") || !strings.Contains(got, "LOG_LEVEL environment loud\n") {
@@ -124,6 +131,7 @@ func TestConfigWithErrors(t *testing.T) {
 
 // If a port is taken, the error names the setting that changes it.
 func TestTakenPorts(t *testing.T) {
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -131,13 +139,13 @@ func TestTakenPorts(t *testing.T) {
 	defer taken.Close()
 	for _, name := range []string{"LISTEN_ADDRESS", "ADMIN_ADDRESS"} {
 		t.Run(name, func(t *testing.T) {
-			t.Setenv("UPSTREAM_BROKERS", "127.0.0.1:1")
-			t.Setenv("LISTEN_ADDRESS", "127.0.0.1:0")
-			t.Setenv("BROKER_LISTEN_BASE", "9093")
-			t.Setenv("ADMIN_ADDRESS", "127.0.0.1:0")
-			t.Setenv(name, taken.Addr().String())
+			clitest.Set(t, "UPSTREAM_BROKERS=127.0.0.1:1")
+			clitest.Set(t, "LISTEN_ADDRESS=127.0.0.1:0")
+			clitest.Set(t, "BROKER_LISTEN_BASE=9093")
+			clitest.Set(t, "ADMIN_ADDRESS=127.0.0.1:0")
+			clitest.Set(t, name+"="+taken.Addr().String())
 			var log strings.Builder
-			if code := runServe(t.Context(), os.Environ(), &log); code != 1 || !strings.Contains(log.String(), "free the port, or set "+name+" to another") {
+			if code := Run(t.Context(), clitest.Environ(t), nil, io.Discard, &log); code != 1 || !strings.Contains(log.String(), "free the port, or set "+name+" to another") {
 				t.Errorf("code %d\n%s", code, log.String())
 			}
 		})

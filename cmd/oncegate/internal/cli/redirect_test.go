@@ -9,6 +9,7 @@ import (
 
 // The rules themselves are tested in test/chaos, which has a network namespace for them.
 func TestRedirectFlags(t *testing.T) {
+	t.Parallel()
 	for args, want := range map[string]string{
 		"--ports=9092,9094 --user=7":       "{[9092 9094] 9092 7} <nil>",
 		"--remove":                         "{[] 0 0} <nil>",

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/oncegate/oncegate/test/docs"
 )
 
@@ -15,7 +17,7 @@ const renewReference = "go test ./cmd/oncegate/internal/cli -run Reference -upda
 func helpBlock(t *testing.T, args ...string) string {
 	t.Helper()
 	var help strings.Builder
-	if code := Run(t.Context(), append([]string{"help"}, args...), &help, &help); code != 0 {
+	if code := clitest.Run(t, append([]string{"help"}, args...), &help, &help); code != 0 {
 		t.Fatalf("help %q has the exit code %d:\n%s", args, code, &help)
 	}
 	return "```text\n" + help.String() + "```\n"

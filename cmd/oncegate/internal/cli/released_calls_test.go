@@ -2,10 +2,11 @@ package cli
 
 import (
 	"net"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -17,32 +18,33 @@ import (
 
 // The environment has the settings for a secured cluster, and --brokers names an open listener.
 func TestAuditOfAnOpenListener(t *testing.T) {
-	open, _ := embedded(t)
+	t.Parallel()
+	open, _ := clitest.Cluster(t)
 	var logins atomic.Int32
 	open.ControlKey(int16(kmsg.SASLAuthenticate), func(kmsg.Request) (kmsg.Response, error, bool) {
 		open.KeepControl()
 		logins.Add(1)
 		return nil, nil, false
 	})
-	k, addr := startSecured(t), open.ListenAddrs()[0]
+	k, addr := clitest.StartSecured(t), open.ListenAddrs()[0]
 	for name, c := range map[string]struct {
 		settings []string
 		flag     string
 		code     int
 	}{
-		"TLS and a login":         {k.settings(), "--brokers=" + addr, 0},
-		"only a login":            {k.settings()[2:], "--brokers=" + addr, 0},
-		"settings with a fault":   {k.settings("UPSTREAM_TLS_CA_FILE=/nowhere"), "--brokers=" + addr, 0},
-		"they are for this one":   {k.settings("UPSTREAM_BROKERS=" + addr)[2:], "--brokers=" + addr, 2},
-		"the address asks for it": {k.settings()[2:], "--brokers=SASL_PLAINTEXT://" + addr, 2},
-		"the flag of Kafka":       {k.settings()[2:], "--bootstrap-server=" + addr, 2},
-		"a secured listener":      {k.settings("UPSTREAM_BROKERS=", "UPSTREAM_SASL_PASSWORD=other"), "--brokers=" + k.addr, 2},
+		"TLS and a login":         {k.Settings(), "--brokers=" + addr, 0},
+		"only a login":            {k.Settings()[2:], "--brokers=" + addr, 0},
+		"settings with a fault":   {k.Settings("UPSTREAM_TLS_CA_FILE=/nowhere"), "--brokers=" + addr, 0},
+		"they are for this one":   {k.Settings("UPSTREAM_BROKERS=" + addr)[2:], "--brokers=" + addr, 2},
+		"the address asks for it": {k.Settings()[2:], "--brokers=SASL_PLAINTEXT://" + addr, 2},
+		"the flag of Kafka":       {k.Settings()[2:], "--bootstrap-server=" + addr, 2},
+		"a secured listener":      {k.Settings("UPSTREAM_BROKERS=", "UPSTREAM_SASL_PASSWORD=other"), "--brokers=" + k.Addr, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkWith(t, c.settings...)
+			clitest.SetWithPorts(t, c.settings...)
 			logins.Store(0)
-			run := runAuditWith(t, c.flag, "--topic", "orders")
-			if run.code != c.code || strings.Contains(run.stderr, "are not used") != (c.code == 0) || c.code == 0 && logins.Load() > 0 {
+			run := clitest.Audit(t, c.flag, "--topic", "orders")
+			if run.Code != c.code || strings.Contains(run.Stderr, "are not used") != (c.code == 0) || c.code == 0 && logins.Load() > 0 {
 				t.Errorf("%d logins: %+v", logins.Load(), run)
 			}
 		})
@@ -52,12 +54,12 @@ func TestAuditOfAnOpenListener(t *testing.T) {
 // The caller lacks some of the running Oncegate's settings.
 func TestCheckWithAPartOfTheSettings_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
-	embedded(t)
+	clitest.Cluster(t)
 	state := "STATE_DIR=" + t.TempDir()
-	checkWith(t, state)
-	startProxy(t)
-	listen, admin, base := "LISTEN_ADDRESS="+os.Getenv("LISTEN_ADDRESS"), "ADMIN_ADDRESS="+os.Getenv("ADMIN_ADDRESS"), "BROKER_LISTEN_BASE="+os.Getenv("BROKER_LISTEN_BASE")
-	foreign, _, _ := strings.Cut(os.Getenv("UPSTREAM_BROKERS"), ",")
+	clitest.SetWithPorts(t, state)
+	clitest.StartProxy(t)
+	listen, admin, base := "LISTEN_ADDRESS="+clitest.Environ(t).Get("LISTEN_ADDRESS"), "ADMIN_ADDRESS="+clitest.Environ(t).Get("ADMIN_ADDRESS"), "BROKER_LISTEN_BASE="+clitest.Environ(t).Get("BROKER_LISTEN_BASE")
+	foreign, _, _ := strings.Cut(clitest.Environ(t).Get("UPSTREAM_BROKERS"), ",")
 	for name, c := range map[string]struct {
 		settings []string
 		ready    bool
@@ -67,7 +69,7 @@ func TestCheckWithAPartOfTheSettings_Slow(t *testing.T) {
 		"a port of a program": {[]string{listen, base, "ADMIN_ADDRESS=" + foreign}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkWith(t, c.settings...)
+			clitest.SetWithPorts(t, c.settings...)
 			if r := checkJSON(t); r.Ready != c.ready || !strings.Contains(faultsOf(r), "an Oncegate runs with this") {
 				t.Errorf("%s", &r)
 			}

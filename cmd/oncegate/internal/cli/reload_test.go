@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
@@ -37,7 +39,7 @@ func startWatchedBefore(t *testing.T, broker string, settings ...string) *watche
 	core, logs := observer.New(zap.InfoLevel)
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	go func() { served <- serve(ctx, cfg, zap.New(core)) }()
+	go func() { served <- serve(ctx, clitest.Environ(t), cfg, zap.New(core)) }()
 	t.Cleanup(func() { stop(); <-served })
 	wait.Until(t, "it has started", func() bool { return logs.FilterMessageSnippet("set STATE_DIR").Len() > 0 })
 	return &watched{t, string(cfg.AdminAddress), logs}
@@ -137,6 +139,7 @@ func TestAnUnusableFileOfRulesIsShown(t *testing.T) {
 
 // A restart must not hide that the file is empty.
 func TestAnEmptyFileOfRulesAtTheStart(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "rules")
 	rewrite(t, file, "")
 	w := startWatched(t, "IDEMPOTENCY_KEYS_FILE="+file)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kfake"
 	"go.uber.org/zap"
 
@@ -23,7 +25,7 @@ func whileRunning(t *testing.T, look func(), settings ...string) {
 	cfg := podSettings(t, settings...)
 	ctx, terminate := context.WithCancel(t.Context())
 	served := make(chan error, 1)
-	go func() { served <- serve(ctx, cfg, zap.NewNop()) }()
+	go func() { served <- serve(ctx, clitest.Environ(t), cfg, zap.NewNop()) }()
 	defer func() { terminate(); <-served }()
 	wait.Until(t, "it is alive", func() bool { return probe(t, "check", "--live") == 0 })
 	look()
@@ -31,6 +33,7 @@ func whileRunning(t *testing.T, look func(), settings ...string) {
 
 // The startup probe waits for Kafka at a pod's first start, and not after a restart of its sidecar.
 func TestStartupWaitsForKafkaOnce(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1))
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +53,7 @@ func TestStartupWaitsForKafkaOnce(t *testing.T) {
 		})
 	}
 	state := t.TempDir()
-	t.Setenv("POD_UID", "first")
+	clitest.Set(t, "POD_UID=first")
 	withoutKafka("at the first start", state, 1)
 	withoutKafka("after a restart before Kafka has ever answered", state, 1)
 	running(broker.ListenAddrs()[0], state, func() {
@@ -58,7 +61,7 @@ func TestStartupWaitsForKafkaOnce(t *testing.T) {
 	})
 	withoutKafka("after a restart", state, 0)
 	withoutKafka("in a new pod", t.TempDir(), 1)
-	t.Setenv("POD_UID", "second")
+	clitest.Set(t, "POD_UID=second")
 	withoutKafka("in a new pod with the old volume", state, 1)
 }
 
@@ -68,7 +71,7 @@ func awaitStartup(t *testing.T, cause string) {
 	wait.Until(t, "it is ready", func() bool { return probe(t, "check") == 0 })
 	wait.Until(t, "the startup probe says "+cause, func() bool {
 		var answer strings.Builder
-		code := Run(t.Context(), []string{"check", "--startup"}, io.Discard, &answer)
+		code := clitest.Run(t, []string{"check", "--startup"}, io.Discard, &answer)
 		if cause != "" && code == 0 || strings.Contains(answer.String(), "s3cret") {
 			t.Fatalf("the startup probe has the exit code %d: %s", code, &answer)
 		}
@@ -78,6 +81,7 @@ func awaitStartup(t *testing.T, cause string) {
 
 // A new pod that can't store a payment must not replace one that can.
 func TestStartupWaitsForTheStore(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
@@ -112,6 +116,7 @@ func TestStartupWaitsForTheStore(t *testing.T) {
 
 // The startup probe follows the store and the rules until its first success, and no longer.
 func TestStartupWaitsForTheStoreOnce(t *testing.T) {
+	t.Parallel()
 	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
 	if err != nil {
 		t.Fatal(err)
@@ -126,7 +131,7 @@ func TestStartupWaitsForTheStoreOnce(t *testing.T) {
 	}
 	setRule("enforce")
 	settings := []string{"UPSTREAM_BROKERS=" + broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS_FILE=" + rules, "IDEMPOTENCY_STORE=redis://" + store.Addr, "STATE_DIR=" + t.TempDir()}
-	t.Setenv("POD_UID", "first")
+	clitest.Set(t, "POD_UID=first")
 	store.Terminate(wait.Limit)
 	whileRunning(t, func() {
 		awaitStartup(t, "connection refused")
@@ -137,7 +142,7 @@ func TestStartupWaitsForTheStoreOnce(t *testing.T) {
 	store.Terminate(wait.Limit)
 	whileRunning(t, func() { awaitStartup(t, "") }, settings...)
 
-	t.Setenv("POD_UID", "second")
+	clitest.Set(t, "POD_UID=second")
 	whileRunning(t, func() {
 		awaitStartup(t, "connection refused")
 		setRule("observe")
@@ -147,10 +152,11 @@ func TestStartupWaitsForTheStoreOnce(t *testing.T) {
 
 // The init container of a Job waits for a file that another container writes, and for nothing else.
 func TestConfigBeforeStartup(t *testing.T) {
+	t.Parallel()
 	rules := filepath.Join(t.TempDir(), "rules")
-	t.Setenv("UPSTREAM_BROKERS", "127.0.0.1:1")
-	t.Setenv("IDEMPOTENCY_KEYS_FILE", rules)
-	t.Setenv("STATE_DIR", filepath.Join(t.TempDir(), "state"))
+	clitest.Set(t, "UPSTREAM_BROKERS=127.0.0.1:1")
+	clitest.Set(t, "IDEMPOTENCY_KEYS_FILE="+rules)
+	clitest.Set(t, "STATE_DIR="+filepath.Join(t.TempDir(), "state"))
 	expect := func(when, wait string, want int) {
 		t.Helper()
 		start := time.Now()
@@ -161,8 +167,8 @@ func TestConfigBeforeStartup(t *testing.T) {
 	expect("if the file never comes", "10ms", 2)
 	time.AfterFunc(300*time.Millisecond, func() { os.WriteFile(rules, []byte("t json:id observe\n"), 0o600) })
 	expect("if the file comes late", "1m", 0)
-	t.Setenv("STATE_DIR", filepath.Join(rules, "state"))
+	clitest.Set(t, "STATE_DIR="+filepath.Join(rules, "state"))
 	expect("if STATE_DIR can't be created", "10ms", 2)
-	t.Setenv("LOG_LEVEL", "loud")
+	clitest.Set(t, "LOG_LEVEL=loud")
 	expect("with a wrong setting", "1m", 2)
 }

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
@@ -31,7 +33,7 @@ func awaitPage(t *testing.T, level notice.Level, notices int, text string) {
 		}
 	}()
 	wait.Until(t, fmt.Sprintf("the page says %s, %q", level, text), func() bool {
-		resp, err := http.Get("http://" + os.Getenv("ADMIN_ADDRESS") + "/api/state")
+		resp, err := http.Get("http://" + clitest.Environ(t).Get("ADMIN_ADDRESS") + "/api/state")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,6 +48,7 @@ func awaitPage(t *testing.T, level notice.Level, notices int, text string) {
 }
 
 func TestAMisspeltSettingIsOnThePage(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		variable string
 		level    notice.Level
@@ -58,9 +61,9 @@ func TestAMisspeltSettingIsOnThePage(t *testing.T) {
 	} {
 		name, _, _ := strings.Cut(c.variable, "=")
 		t.Run(name, func(t *testing.T) {
-			embedded(t)
-			checkWith(t, c.variable, "LOG_LEVEL=error") // the page does not depend on what the log prints
-			startProxy(t)
+			clitest.Cluster(t)
+			clitest.SetWithPorts(t, c.variable, "LOG_LEVEL=error") // the page does not depend on what the log prints
+			clitest.StartProxy(t)
 			awaitPage(t, c.level, 1, name+" is not a setting")
 			if !checkSays(t, "--strict", c.strict, "ready") || !checkSays(t, "", 0, "ready") {
 				t.Errorf("check must exit with 0, and check --strict with %d", c.strict)
@@ -70,10 +73,11 @@ func TestAMisspeltSettingIsOnThePage(t *testing.T) {
 }
 
 func TestADoubtAboutARuleEndsWithTheRule(t *testing.T) {
-	embedded(t)
-	file := fileWith(t, "orders,..* json:id enforce")
-	checkWith(t, "IDEMPOTENCY_KEYS_FILE="+file)
-	startProxy(t)
+	t.Parallel()
+	clitest.Cluster(t)
+	file := clitest.FileWith(t, "orders,..* json:id enforce")
+	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS_FILE="+file)
+	clitest.StartProxy(t)
 	awaitPage(t, notice.Protected, 2, "is not read as a regular expression")
 	if err := os.WriteFile(file, []byte("orders json:id enforce"), 0o600); err != nil {
 		t.Fatal(err)
@@ -82,9 +86,10 @@ func TestADoubtAboutARuleEndsWithTheRule(t *testing.T) {
 }
 
 func TestAClientThatHasKeptItsLogin(t *testing.T) {
-	embedded(t, kfake.EnableSASL(), kfake.Superuser("PLAIN", "gate", "secret"))
-	checkWith(t, "UPSTREAM_SASL_MECHANISM=PLAIN", "UPSTREAM_SASL_USER=gate", "UPSTREAM_SASL_PASSWORD=secret")
-	address := startProxy(t)
+	t.Parallel()
+	clitest.Cluster(t, kfake.EnableSASL(), kfake.Superuser("PLAIN", "gate", "secret"))
+	clitest.SetWithPorts(t, "UPSTREAM_SASL_MECHANISM=PLAIN", "UPSTREAM_SASL_USER=gate", "UPSTREAM_SASL_PASSWORD=secret")
+	address := clitest.StartProxy(t)
 	awaitPage(t, notice.Protected, 1, "sends the secret unencrypted")
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID("billing"), kgo.SASL(plain.Auth{User: "billing", Pass: "old"}.AsMechanism()))
 	if err != nil {
@@ -98,10 +103,11 @@ func TestAClientThatHasKeptItsLogin(t *testing.T) {
 }
 
 func TestAProbeIsNoClientThatFailsItsHandshake(t *testing.T) {
-	embedded(t)
+	t.Parallel()
+	clitest.Cluster(t)
 	cert, key := secured.NewAuthority(t).Issue(t, "gate", time.Now().Add(time.Hour), "127.0.0.1")
-	checkWith(t, "LISTEN_TLS_CERT_FILE="+cert, "LISTEN_TLS_KEY_FILE="+key)
-	address := startProxy(t)
+	clitest.SetWithPorts(t, "LISTEN_TLS_CERT_FILE="+cert, "LISTEN_TLS_KEY_FILE="+key)
+	address := clitest.StartProxy(t)
 	send := func(text string) {
 		conn, err := net.Dial("tcp", address)
 		if err != nil {
@@ -119,9 +125,10 @@ func TestAProbeIsNoClientThatFailsItsHandshake(t *testing.T) {
 }
 
 func TestAnExpiredCertificateIsOnThePage(t *testing.T) {
-	embedded(t)
+	t.Parallel()
+	clitest.Cluster(t)
 	cert, key := secured.NewAuthority(t).Issue(t, "gate", time.Now().Add(-time.Minute), "127.0.0.1")
-	checkWith(t, "LISTEN_TLS_CERT_FILE="+cert, "LISTEN_TLS_KEY_FILE="+key)
-	startProxy(t)
+	clitest.SetWithPorts(t, "LISTEN_TLS_CERT_FILE="+cert, "LISTEN_TLS_KEY_FILE="+key)
+	clitest.StartProxy(t)
 	awaitPage(t, notice.WritesFail, 1, "has expired")
 }

@@ -9,18 +9,15 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 )
 
-// load sets the environment, and returns its settings.
-func load(t *testing.T, environ ...string) *config.Config {
+// load returns an environment, and its settings.
+func load(t *testing.T, variables ...string) (config.Environ, *config.Config) {
 	t.Helper()
-	for _, variable := range environ {
-		name, value, _ := strings.Cut(variable, "=")
-		t.Setenv(name, value)
-	}
-	cfg, _, err := config.Load(append(environ, "UPSTREAM_BROKERS=kafka:9092"))
+	env := config.Environ{"UPSTREAM_BROKERS=kafka:9092"}.With(variables...)
+	cfg, _, err := config.Load(env)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &cfg
+	return env, &cfg
 }
 
 func TestACommandBringsItsWholeRule(t *testing.T) {
@@ -29,9 +26,9 @@ func TestACommandBringsItsWholeRule(t *testing.T) {
 		"avro:id observe compare=avro:amount conflict=drop precaution=on dead-letter=letters",
 		"header:id enforce window=2h compare=json:amount conflict=reject missing=reject dead-letter=letters",
 	} {
-		cfg := load(t, "IDEMPOTENCY_KEYS=pay* "+rule, "IDEMPOTENCY_WINDOW=7d", "IDEMPOTENCY_DELIVERY_HEADERS=round,try-*", "SCHEMA_REGISTRY_URL=https://me:private@registry")
+		env, cfg := load(t, "IDEMPOTENCY_KEYS=pay* "+rule, "IDEMPOTENCY_WINDOW=7d", "IDEMPOTENCY_DELIVERY_HEADERS=round,try-*", "SCHEMA_REGISTRY_URL=https://me:private@registry")
 		want := cfg.IdempotencyKeys[0]
-		for _, b := range []Builder{ForPage(cfg), ForTool(cfg, "kafka:9092", "")} {
+		for _, b := range []Builder{ForPage(env, cfg), ForTool(env, cfg, "kafka:9092", "")} {
 			line := b.Conflicts(&want, "payments")
 			inFront, _, _ := strings.Cut(string(line), " oncegate restore ")
 			words, err := exec.Command("sh", "-c", `printf '%s\n' `+inFront).Output()
@@ -53,18 +50,17 @@ func TestACommandBringsItsWholeRule(t *testing.T) {
 }
 
 func TestACommandWithoutARuleBringsTheWindow(t *testing.T) {
-	cfg := load(t, "IDEMPOTENCY_WINDOW=7d", "IDEMPOTENCY_DELIVERY_HEADERS=round")
+	env, cfg := load(t, "IDEMPOTENCY_WINDOW=7d", "IDEMPOTENCY_DELIVERY_HEADERS=round")
 	const want = "IDEMPOTENCY_WINDOW=7d IDEMPOTENCY_DELIVERY_HEADERS=round oncegate restore --brokers kafka:9092 --dead-letter letters --topic payments"
-	if got := ForTool(cfg, "kafka:9092", "").Restore(nil, "payments", "letters"); got != want {
+	if got := ForTool(env, cfg, "kafka:9092", "").Restore(nil, "payments", "letters"); got != want {
 		t.Errorf("it is %s", got)
 	}
 }
 
 func TestACommandInAPodNeedsNoShell(t *testing.T) {
-	cfg := load(t, "IDEMPOTENCY_KEYS=payments json:id enforce compare=json:amount dead-letter=letters")
-	t.Setenv("POD_WARNINGS", "")
+	env, cfg := load(t, "IDEMPOTENCY_KEYS=payments json:id enforce compare=json:amount dead-letter=letters", "POD_WARNINGS=")
 	name, _ := os.Hostname()
-	for _, b := range []Builder{ForPage(cfg), ForTool(cfg, "kafka:9092", "")} {
+	for _, b := range []Builder{ForPage(env, cfg), ForTool(env, cfg, "kafka:9092", "")} {
 		line := string(b.Conflicts(&cfg.IdempotencyKeys[0], "payments"))
 		if !strings.HasPrefix(line, "kubectl exec "+name+" -n ") || !strings.Contains(line, " -c oncegate -- /oncegate restore ") || strings.Contains(line, "=") {
 			t.Errorf("it is %s", line)

@@ -16,7 +16,7 @@ func TestTheCommandForConflictsComesOnlyWithOne(t *testing.T) {
 	rule := byField("id")
 	rule.Compare, rule.DeadLetter = "json:order", "left-out"
 	r := newPageWith(t, rule)
-	r.server.Commands = command.ForPage(new(config.Config))
+	r.server.Commands = command.ForPage(nil, new(config.Config))
 	r.server.FollowRules(config.KeyRules{{Topics: topic, By: "parts", Parts: "json:id", Enforce: true, Compare: rule.Compare, DeadLetter: rule.DeadLetter,
 		DefaultWindow: time.Hour, Deliveries: "my-round"}})
 	if err := r.broker.CreateTopic("left-out", 1, nil); err != nil {

@@ -1,9 +1,11 @@
-package cli
+package restore_test
 
 import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -13,18 +15,19 @@ import (
 
 // A wrong rule has left out updates of a compacted topic. One row has got a newer value since.
 func TestRestore(t *testing.T) {
-	broker := auditBroker(t, "left-out", "other")
-	direct, policy := auditProducer(t, broker), "compact"
+	t.Parallel()
+	broker := clitest.Broker(t, "left-out", "other")
+	direct, policy := clitest.Producer(t, broker), "compact"
 	audited.CreateTopic(t, direct, "rows", 1, map[string]*string{"cleanup.policy": &policy})
-	gate := auditProducer(t, gateBefore(t, broker, "IDEMPOTENCY_KEYS=rows,other json:row enforce dead-letter=left-out"))
+	gate := clitest.Producer(t, clitest.GateBefore(t, broker, "IDEMPOTENCY_KEYS=rows,other json:row enforce dead-letter=left-out"))
 	began := time.Now().Add(-time.Minute)
 	row := func(key, event string, second time.Duration) kgo.Record {
 		return kgo.Record{Key: []byte(key), Value: []byte(`{"row":"` + key + `","event":` + event + `}`), Timestamp: began.Add(second * time.Second)}
 	}
-	produceForAudit(t, gate, "rows", row("a", "1", 0), row("b", "2", 0), row("a", "3", 1), row("b", "4", 1), row("a", "3", 2))
-	produceForAudit(t, gate, "other", row("a", "1", 0), row("a", "2", 0))
-	produceForAudit(t, direct, "rows", row("b", "5", 3))
-	produceForAudit(t, direct, "left-out", row("no", "0", 0))
+	clitest.Produce(t, gate, "rows", row("a", "1", 0), row("b", "2", 0), row("a", "3", 1), row("b", "4", 1), row("a", "3", 2))
+	clitest.Produce(t, gate, "other", row("a", "1", 0), row("a", "2", 0))
+	clitest.Produce(t, direct, "rows", row("b", "5", 3))
+	clitest.Produce(t, direct, "left-out", row("no", "0", 0))
 
 	const rows = "--dead-letter left-out --topic rows "
 	for _, step := range []struct {
@@ -48,8 +51,8 @@ func TestRestore(t *testing.T) {
 		{rows + "--all", 0, "put back into rows: 3\n", 7},
 	} {
 		var out strings.Builder
-		code := Run(t.Context(), append([]string{"restore", "--brokers", broker}, strings.Fields(step.args)...), &out, &out)
-		records := auditJSON(t, broker, "rows").Records
+		code := clitest.Run(t, append([]string{"restore", "--brokers", broker}, strings.Fields(step.args)...), &out, &out)
+		records := clitest.AuditJSON(t, broker, "rows").Records
 		if code != step.code || !strings.Contains(out.String(), step.says) || records != step.records {
 			t.Errorf("%s: exit code %d, %d records:\n%s", step.args, code, records, &out)
 		}
@@ -59,11 +62,11 @@ func TestRestore(t *testing.T) {
 // A run that puts nothing back says why, unless nothing is missing.
 func TestRestoreGivesNoFalseAllClear_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
-	broker := auditBroker(t, "left-out", "payments", "other", "empty")
-	gate := gateBefore(t, broker, "IDEMPOTENCY_KEYS=payments json:order enforce dead-letter=left-out")
+	broker := clitest.Broker(t, "left-out", "payments", "other", "empty")
+	gate := clitest.GateBefore(t, broker, "IDEMPOTENCY_KEYS=payments json:order enforce dead-letter=left-out")
 	payment := func(id string) kgo.Record { return kgo.Record{Value: []byte(`{"order":1,"cents":5,"id":` + id + `}`)} }
-	produceForAudit(t, auditProducer(t, gate), "payments", payment("1"), payment("2"), payment("1"))
-	produceForAudit(t, auditProducer(t, broker), "other", payment("1"))
+	clitest.Produce(t, clitest.Producer(t, gate), "payments", payment("1"), payment("2"), payment("1"))
+	clitest.Produce(t, clitest.Producer(t, broker), "other", payment("1"))
 	const topics = "--dead-letter left-out --topic payments "
 	for _, step := range []struct {
 		brokers, args string
@@ -80,12 +83,12 @@ func TestRestoreGivesNoFalseAllClear_Slow(t *testing.T) {
 		{broker, topics + "--by json:cents", 0, "Messages may be missing: 1 dead letters differ", 1},
 		{gate, topics + "--by json:id", 2, "oncegate restore: --brokers names an Oncegate, and its rule has skipped 1 ", 1},
 		{gate, topics + "--all", 2, "oncegate restore: --brokers names an Oncegate", 1},
-		{gateBefore(t, broker), topics + "--by json:id", 0, "put back into payments: 1\n", 2},
+		{clitest.GateBefore(t, broker), topics + "--by json:id", 0, "put back into payments: 1\n", 2},
 		{broker, topics + "--by json:order", 0, "put back into payments: 0\n", 2},
 	} {
 		var out strings.Builder
-		code := Run(t.Context(), append([]string{"restore", "--brokers", step.brokers}, strings.Fields(step.args)...), &out, &out)
-		records := auditJSON(t, broker, "payments").Records
+		code := clitest.Run(t, append([]string{"restore", "--brokers", step.brokers}, strings.Fields(step.args)...), &out, &out)
+		records := clitest.AuditJSON(t, broker, "payments").Records
 		if code != step.code || !strings.HasPrefix(out.String(), step.begins) || records != step.records {
 			t.Errorf("%s: exit code %d, %d records:\n%s", step.args, code, records, &out)
 		}

@@ -1,4 +1,4 @@
-package cli
+package auditing_test
 
 import (
 	"bytes"
@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,23 +17,7 @@ import (
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/auditing"
 	"github.com/oncegate/oncegate/internal/audit/scan"
-	"github.com/oncegate/oncegate/test/kit/wait"
 )
-
-// auditRun is the outcome of a run of the command.
-type auditRun struct {
-	code           int
-	stdout, stderr string
-}
-
-func runAuditWith(t *testing.T, args ...string) auditRun {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
-	defer cancel()
-	var stdout, stderr bytes.Buffer
-	code := auditing.Audit(ctx, args, &stdout, &stderr)
-	return auditRun{code, stdout.String(), stderr.String()}
-}
 
 // auditedCluster has a topic "orders" with a duplicate from a producer without
 // idempotence, and a topic "clean" from an idempotent producer that sent some
@@ -100,32 +86,32 @@ func TestAuditCommand(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			run := runAuditWith(t, append([]string{"--brokers", brokers}, c.args...)...)
-			if run.code != c.code {
-				t.Errorf("the exit code is %d, not %d: %s", run.code, c.code, run.stderr)
+			run := clitest.Audit(t, append([]string{"--brokers", brokers}, c.args...)...)
+			if run.Code != c.code {
+				t.Errorf("the exit code is %d, not %d: %s", run.Code, c.code, run.Stderr)
 			}
 			for _, want := range c.want {
-				if !strings.Contains(run.stdout, want) {
-					t.Errorf("%q isn't in\n%s", want, run.stdout)
+				if !strings.Contains(run.Stdout, want) {
+					t.Errorf("%q isn't in\n%s", want, run.Stdout)
 				}
 			}
-			if run.stderr != "" {
-				t.Errorf("stderr: %s", run.stderr)
+			if run.Stderr != "" {
+				t.Errorf("stderr: %s", run.Stderr)
 			}
 		})
 	}
 	t.Run("json, brokers from the environment", func(t *testing.T) {
-		t.Setenv("UPSTREAM_BROKERS", brokers)
-		run := runAuditWith(t, "--topic", "orders", "--by", "sequence,content", "--json")
+		clitest.Set(t, "UPSTREAM_BROKERS="+brokers)
+		run := clitest.Audit(t, "--topic", "orders", "--by", "sequence,content", "--json")
 		var r scan.Result
-		if err := json.Unmarshal([]byte(run.stdout), &r); err != nil {
+		if err := json.Unmarshal([]byte(run.Stdout), &r); err != nil {
 			t.Fatal(err)
 		}
-		if run.code != 1 || r.Records != 4 || r.Counts[scan.DuplicateByContent].Found != 1 || r.Findings[0].Offset != 1 || len(r.Ranges) != 2 {
-			t.Errorf("exit code %d, result\n%s", run.code, run.stdout)
+		if run.Code != 1 || r.Records != 4 || r.Counts[scan.DuplicateByContent].Found != 1 || r.Findings[0].Offset != 1 || len(r.Ranges) != 2 {
+			t.Errorf("exit code %d, result\n%s", run.Code, run.Stdout)
 		}
-		if !strings.Contains(run.stdout, `"duplicate_by_content": {`) {
-			t.Errorf("the names in JSON changed:\n%s", run.stdout)
+		if !strings.Contains(run.Stdout, `"duplicate_by_content": {`) {
+			t.Errorf("the names in JSON changed:\n%s", run.Stdout)
 		}
 	})
 }
@@ -165,13 +151,13 @@ func TestAuditCommandErrors(t *testing.T) {
 		{append(at, "--no-such-flag"), "no-such-flag"},
 	}
 	for _, c := range cases {
-		run := runAuditWith(t, c.args...)
-		if run.code != 2 || !strings.Contains(run.stderr, c.want) || run.stdout != "" {
-			t.Errorf("%v: exit code %d, stderr %q should contain %q", c.args, run.code, run.stderr, c.want)
+		run := clitest.Audit(t, c.args...)
+		if run.Code != 2 || !strings.Contains(run.Stderr, c.want) || run.Stdout != "" {
+			t.Errorf("%v: exit code %d, stderr %q should contain %q", c.args, run.Code, run.Stderr, c.want)
 		}
 	}
-	if run := runAuditWith(t, "-h"); run.code != 0 || !strings.Contains(run.stderr, "Exit code 0") || !strings.Contains(run.stderr, "-fail-on") {
-		t.Errorf("-h: exit code %d, %s", run.code, run.stderr)
+	if run := clitest.Audit(t, "-h"); run.Code != 0 || !strings.Contains(run.Stderr, "Exit code 0") || !strings.Contains(run.Stderr, "-fail-on") {
+		t.Errorf("-h: exit code %d, %s", run.Code, run.Stderr)
 	}
 }
 
@@ -180,7 +166,7 @@ func TestAuditIsCancelled(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	var stdout, stderr bytes.Buffer
-	if code := auditing.Audit(ctx, []string{"--brokers", brokers, "--topic", "orders"}, &stdout, &stderr); code != 2 {
+	if code := auditing.Audit(ctx, nil, []string{"--brokers", brokers, "--topic", "orders"}, &stdout, &stderr); code != 2 {
 		t.Errorf("the exit code is %d, stderr %s", code, &stderr)
 	}
 }
@@ -200,21 +186,22 @@ func TestAuditAfterRetention(t *testing.T) {
 	if _, err := kadm.NewClient(client).DeleteRecords(context.Background(), offsets); err != nil {
 		t.Fatal(err)
 	}
-	run := runAuditWith(t, "--brokers", brokers, "--topic", "clean")
-	if run.code != 0 || !strings.Contains(run.stdout, "topic clean: records: 0") {
-		t.Errorf("exit code %d\n%s%s", run.code, run.stdout, run.stderr)
+	run := clitest.Audit(t, "--brokers", brokers, "--topic", "clean")
+	if run.Code != 0 || !strings.Contains(run.Stdout, "topic clean: records: 0") {
+		t.Errorf("exit code %d\n%s%s", run.Code, run.Stdout, run.Stderr)
 	}
 }
 
 // A record key that is deleted twice is no duplicate, unless the user asks for equal content.
 func TestAuditOfTwoTombstones(t *testing.T) {
-	broker, key := auditBroker(t, "rows"), []byte("k")
-	produceForAudit(t, auditProducer(t, broker), "rows",
+	t.Parallel()
+	broker, key := clitest.Broker(t, "rows"), []byte("k")
+	clitest.Produce(t, clitest.Producer(t, broker), "rows",
 		kgo.Record{Key: key, Value: []byte("1")}, kgo.Record{Key: key}, kgo.Record{Key: key, Value: []byte("2")}, kgo.Record{Key: key})
 	for flags, want := range map[string]int{"": 0, "--by content": 1} {
 		var out strings.Builder
 		args := append([]string{"audit", "--brokers", broker, "--topic", "rows"}, strings.Fields(flags)...)
-		if code := Run(t.Context(), args, &out, &out); code != want {
+		if code := clitest.Run(t, args, &out, &out); code != want {
 			t.Errorf("%q: exit code %d:\n%s", flags, code, &out)
 		}
 	}

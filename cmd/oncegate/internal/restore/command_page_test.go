@@ -1,4 +1,4 @@
-package cli
+package restore_test
 
 import (
 	"encoding/json"
@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
@@ -17,15 +19,16 @@ import (
 
 // The command is pasted into a shell that has none of Oncegate's settings.
 func TestTheCommandOnThePageWorksWithTLS(t *testing.T) {
-	k := startSecured(t, kfake.NumBrokers(1))
-	settings := k.settings("UPSTREAM_SASL_PASSWORD=", "UPSTREAM_SASL_PASSWORD_FILE="+fileWith(t, "private"),
+	t.Parallel()
+	k := clitest.StartSecured(t, kfake.NumBrokers(1))
+	settings := k.Settings("UPSTREAM_SASL_PASSWORD=", "UPSTREAM_SASL_PASSWORD_FILE="+clitest.FileWith(t, "private"),
 		"IDEMPOTENCY_KEYS=payments json:id enforce compare=json:amount dead-letter=orders precaution=on")
-	checkWith(t, settings...)
-	listen := gateBefore(t, k.addr, settings...)
-	gate := auditProducer(t, listen)
-	produceForAudit(t, gate, "payments", sentPayment("a", "1", 5, 0))
-	produceForAudit(t, gate, "payments", sentPayment("a", "2", 6, 1))
-	expectCommand(t, "find --topic payments --id a", 0, "1 missing")
+	clitest.SetWithPorts(t, settings...)
+	listen := clitest.GateBefore(t, k.Addr, settings...)
+	gate := clitest.Producer(t, listen)
+	clitest.Produce(t, gate, "payments", clitest.Payment("a", "1", 5, 0))
+	clitest.Produce(t, gate, "payments", clitest.Payment("a", "2", 6, 1))
+	clitest.Expect(t, "find --topic payments --id a", 0, "1 missing")
 
 	var state struct{ Rules []telemetry.Rule }
 	wait.Until(t, "the page has a command", func() bool {
@@ -43,10 +46,10 @@ func TestTheCommandOnThePageWorksWithTLS(t *testing.T) {
 	}
 	for _, setting := range settings {
 		name, _, _ := strings.Cut(setting, "=")
-		t.Setenv(name, "")
+		clitest.Set(t, name+"=")
 	}
-	checkWith(t, strings.Split(strings.TrimSpace(string(variables)), "\n")...)
+	clitest.SetWithPorts(t, strings.Split(strings.TrimSpace(string(variables)), "\n")...)
 	// The shell has not kept the settings, so the next command needs them in front, too.
-	expectCommand(t, command, 0, prefix+" oncegate restore", "--letter ", "would be put back into payments: 1\n")
-	expectCommand(t, strings.Replace(command, "--dry-run", "--id a", 1), 0, "put back into payments: 1\n", "!would")
+	clitest.Expect(t, command, 0, prefix+" oncegate restore", "--letter ", "would be put back into payments: 1\n")
+	clitest.Expect(t, strings.Replace(command, "--dry-run", "--id a", 1), 0, "put back into payments: 1\n", "!would")
 }

@@ -1,4 +1,4 @@
-package cli
+package auditing_test
 
 import (
 	"encoding/json"
@@ -7,20 +7,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func listed(t *testing.T, broker, topic, args string) string {
 	t.Helper()
-	run := runAuditWith(t, append([]string{"--brokers", broker, "--topic", topic}, strings.Fields(args)...)...)
-	if run.code != 1 || !strings.Contains(run.stderr, "topic "+topic+": records:") {
-		t.Fatalf("%s: exit code %d\n%s", args, run.code, run.stderr)
+	run := clitest.Audit(t, append([]string{"--brokers", broker, "--topic", topic}, strings.Fields(args)...)...)
+	if run.Code != 1 || !strings.Contains(run.Stderr, "topic "+topic+": records:") {
+		t.Fatalf("%s: exit code %d\n%s", args, run.Code, run.Stderr)
 	}
-	return run.stdout
+	return run.Stdout
 }
 
 func TestAuditListsDuplicates(t *testing.T) {
-	broker := auditBroker(t, "payments")
+	t.Parallel()
+	broker := clitest.Broker(t, "payments")
 	var all []kgo.Record
 	for i, id := range []string{"a", "b", "a", "c", "a"} {
 		all = append(all, kgo.Record{
@@ -28,7 +31,7 @@ func TestAuditListsDuplicates(t *testing.T) {
 			Headers: []kgo.RecordHeader{{Key: "ce_source", Value: []byte("shop")}, {Key: "ce_id", Value: []byte(id)}},
 		})
 	}
-	produceForAudit(t, auditProducer(t, broker), "payments", all...)
+	clitest.Produce(t, clitest.Producer(t, broker), "payments", all...)
 
 	const want = `topic,by,id,record_key,time,partition,offset,first_time,first_partition,first_offset
 "payments",id,"pay-a","customer-a",2023-11-14T22:13:22.000Z,0,2,2023-11-14T22:13:20.000Z,0,0
@@ -52,7 +55,7 @@ func TestAuditListsDuplicates(t *testing.T) {
 	for args, want := range map[string]string{
 		"--list xml": "write csv, or jsonl", "--list csv --json": "write only --list jsonl", "--list csv --suggest": "no effect", "--with-content": "needs --list",
 	} {
-		if run := runAuditWith(t, strings.Fields("--brokers "+broker+" --topic payments "+args)...); run.code != 2 || !strings.Contains(run.stderr, want) {
+		if run := clitest.Audit(t, strings.Fields("--brokers "+broker+" --topic payments "+args)...); run.Code != 2 || !strings.Contains(run.Stderr, want) {
 			t.Errorf("%s: %+v", args, run)
 		}
 	}
@@ -60,13 +63,14 @@ func TestAuditListsDuplicates(t *testing.T) {
 
 // The places of 30,000 duplicates don't fit into the memory.
 func TestAuditListsMoreThanItsMemoryHolds(t *testing.T) {
+	t.Parallel()
 	const n = 30_000
-	broker := auditBroker(t, "t")
+	broker := clitest.Broker(t, "t")
 	all := make([]kgo.Record, 2*n)
 	for i := range all {
 		all[i].Value = fmt.Appendf(nil, `{"id":%d}`, i%n)
 	}
-	produceForAudit(t, auditProducer(t, broker), "t", all...)
+	clitest.Produce(t, clitest.Producer(t, broker), "t", all...)
 	next := 0
 	for line := range strings.Lines(listed(t, broker, "t", "--by json:id --list jsonl --memory 2MiB")) {
 		var got struct {

@@ -1,4 +1,4 @@
-package cli
+package auditing_test
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/auditing"
@@ -17,20 +19,21 @@ import (
 
 // suggestBroker has two topics with ids, of which one is repeated after two hours, and an empty one.
 func suggestBroker(t *testing.T) string {
-	broker := auditBroker(t, "pay-eu", "pay-us", "empty")
+	broker := clitest.Broker(t, "pay-eu", "pay-us", "empty")
 	var all []kgo.Record
 	for i := range 121 {
 		all = append(all, kgo.Record{
 			Value: fmt.Appendf(nil, `{"event_id":"%x"}`, sha256.Sum256([]byte{byte(i % 120)})), Timestamp: time.Unix(1_700_000_000+60*int64(i), 0),
 		})
 	}
-	client := auditProducer(t, broker)
-	produceForAudit(t, client, "pay-eu", all...)
-	produceForAudit(t, client, "pay-us", all...)
+	client := clitest.Producer(t, broker)
+	clitest.Produce(t, client, "pay-eu", all...)
+	clitest.Produce(t, client, "pay-us", all...)
 	return broker
 }
 
 func TestSuggestCommand(t *testing.T) {
+	t.Parallel()
 	broker := suggestBroker(t)
 	const both = "IDEMPOTENCY_KEYS='pay-eu json:event_id enforce compare=content; pay-us json:event_id enforce compare=content'\n"
 	for _, c := range []struct {
@@ -58,27 +61,27 @@ func TestSuggestCommand(t *testing.T) {
 		{"--topic t --memory 1KiB", 2, "", "too little"},
 		{"--topic t --brokers 127.0.0.1:1", 2, "", "none of 127.0.0.1:1 can be reached"},
 	} {
-		run := runAuditWith(t, strings.Fields("--suggest --brokers "+broker+" "+c.args)...)
-		if run.code != c.code || !strings.Contains(run.stdout, c.stdout) || !strings.Contains(run.stderr, c.stderr) || c.stderr == "" && run.stderr != "" {
-			t.Errorf("%s: exit code %d\n%s%s", c.args, run.code, run.stdout, run.stderr)
+		run := clitest.Audit(t, strings.Fields("--suggest --brokers "+broker+" "+c.args)...)
+		if run.Code != c.code || !strings.Contains(run.Stdout, c.stdout) || !strings.Contains(run.Stderr, c.stderr) || c.stderr == "" && run.Stderr != "" {
+			t.Errorf("%s: exit code %d\n%s%s", c.args, run.Code, run.Stdout, run.Stderr)
 		}
 	}
 
-	t.Setenv("IDEMPOTENCY_WINDOW", "90m")
-	run := runAuditWith(t, "--suggest", "--brokers", broker, "--topic", "empty,nope,pay-eu", "--json")
+	clitest.Set(t, "IDEMPOTENCY_WINDOW=90m")
+	run := clitest.Audit(t, "--suggest", "--brokers", broker, "--topic", "empty,nope,pay-eu", "--json")
 	var got auditing.Suggestions
-	if err := json.Unmarshal([]byte(run.stdout), &got); err != nil {
+	if err := json.Unmarshal([]byte(run.Stdout), &got); err != nil {
 		t.Fatal(err)
 	}
-	if run.code != 2 || got.Rules != "pay-eu json:event_id enforce window=4h compare=content" || got.Topics[0].NoRule.Code != "empty" || got.Topics[1].Error == "" ||
+	if run.Code != 2 || got.Rules != "pay-eu json:event_id enforce window=4h compare=content" || got.Topics[0].NoRule.Code != "empty" || got.Topics[1].Error == "" ||
 		got.Topics[2].Suggestion.Apart.Max != 2*time.Hour.Milliseconds() {
-		t.Errorf("exit code %d\n%s", run.code, run.stdout)
+		t.Errorf("exit code %d\n%s", run.Code, run.Stdout)
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var out bytes.Buffer
-	if code := auditing.Audit(ctx, []string{"--suggest", "--brokers", broker, "--topic", "pay-eu"}, &out, &out); code != 2 {
+	if code := auditing.Audit(ctx, nil, []string{"--suggest", "--brokers", broker, "--topic", "pay-eu"}, &out, &out); code != 2 {
 		t.Errorf("cancelled: exit code %d\n%s", code, &out)
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package auditing_test
 
 import (
 	"fmt"
@@ -6,15 +6,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
-	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/audit/scan"
-	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/test/kit/kafka"
-	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // mixedRecords have few different ids, in all formats. Some have none, and some are tombstones or
@@ -43,6 +41,7 @@ func mixedRecords() (all []kgo.Record) {
 // The same records go straight to Kafka, and through an Oncegate that enforces a rule. The audit of
 // the first topic counts as many duplicates as the second one lacks.
 func TestAuditCountsWhatEnforceLeavesOut(t *testing.T) {
+	t.Parallel()
 	registry := srfake.New()
 	defer registry.Close()
 	registry.SeedSchema("s", 1, 1, sr.Schema{Schema: `{"type":"record","name":"R","fields":[{"name":"id","type":"int"},{"name":"n","type":"int"}]}`})
@@ -52,30 +51,14 @@ func TestAuditCountsWhatEnforceLeavesOut(t *testing.T) {
 		topics = append(topics, fmt.Sprint("t", i))
 		rules += fmt.Sprintf("t%d %s enforce;", i, strings.TrimPrefix(by, "rule:"))
 	}
-	broker := auditBroker(t, topics...)
-	port, err := kafka.FreePorts(4)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("SCHEMA_REGISTRY_URL", registry.URL())
-	t.Setenv("IDEMPOTENCY_DELIVERY_HEADERS", "try")
-	listen := fmt.Sprintf("127.0.0.1:%d", port)
-	cfg, _, err := config.Load([]string{
-		"UPSTREAM_BROKERS=" + broker, "LISTEN_ADDRESS=" + listen, "BROKER_LISTEN_COUNT=1", fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d", port+3),
-		"IDEMPOTENCY_KEYS=" + rules, "IDEMPOTENCY_WINDOW=1h", "SCHEMA_REGISTRY_URL=" + registry.URL(), "IDEMPOTENCY_DELIVERY_HEADERS=try",
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	served := make(chan error, 1)
-	go func() { served <- serve(t.Context(), &cfg, zap.NewNop()) }()
-	t.Cleanup(func() { <-served })
-	gate, all := auditProducer(t, listen), mixedRecords()
-	wait.Until(t, "it listens", func() bool { return gate.Ping(t.Context()) == nil })
-	produceForAudit(t, auditProducer(t, broker), "direct", all...)
+	broker := clitest.Broker(t, topics...)
+	clitest.Set(t, "SCHEMA_REGISTRY_URL="+registry.URL(), "IDEMPOTENCY_DELIVERY_HEADERS=try")
+	listen := clitest.GateBefore(t, broker, clitest.Environ(t).With("IDEMPOTENCY_KEYS="+rules, "IDEMPOTENCY_WINDOW=1h")...)
+	gate, all := clitest.Producer(t, listen), mixedRecords()
+	clitest.Produce(t, clitest.Producer(t, broker), "direct", all...)
 	for i, by := range checks {
-		produceForAudit(t, gate, topics[i+1], all...)
-		before, after := auditJSON(t, broker, "direct", "--by", by), auditJSON(t, broker, topics[i+1], "--by", by)
+		clitest.Produce(t, gate, topics[i+1], all...)
+		before, after := clitest.AuditJSON(t, broker, "direct", "--by", by), clitest.AuditJSON(t, broker, topics[i+1], "--by", by)
 		leftOut, found := before.Records-after.Records, before.Found(scan.DuplicateByKey)
 		if leftOut == 0 || found != leftOut || before.Rule.LeftOut != leftOut || after.Found(scan.DuplicateByKey) != 0 || before.Keyless != after.Keyless {
 			t.Errorf("%s: Oncegate has left out %d records. Without it:\n%v\nWith it:\n%v", by, leftOut, &before, &after)

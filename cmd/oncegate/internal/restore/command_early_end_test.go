@@ -1,10 +1,13 @@
-package cli
+package restore_test
 
 import (
 	"context"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/cli"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,7 +31,7 @@ func (w *interrupting) Write(b []byte) (int, error) {
 
 func expectEarlyEnd(t *testing.T, ctx context.Context, out *interrupting, args string, says ...string) {
 	t.Helper()
-	code := Run(ctx, strings.Fields(args), out, out)
+	code := cli.Run(ctx, clitest.Environ(t), strings.Fields(args), out, out)
 	for _, text := range says {
 		if code != 2 || !strings.Contains(out.String(), text) {
 			t.Errorf("%s: exit code %d; want 2 and %q:\n%s", args, code, text, out)
@@ -37,10 +40,11 @@ func expectEarlyEnd(t *testing.T, ctx context.Context, out *interrupting, args s
 }
 
 func TestAnInterruptedRestoreSaysWhatMayStillArrive(t *testing.T) {
-	for _, args := range []string{restoreLetter + "0/0", restorePayments + "--conflicts"} {
-		k, _, direct := withoutGate(t, 1)
-		produceForAudit(t, direct, "payments", sentPayment("a", "1", 5, 0))
-		produceForAudit(t, direct, "left-out", letterOf(sentPayment("a", "1", 6, 1), 0, true))
+	t.Parallel()
+	for _, args := range []string{clitest.RestoreLetter + "0/0", clitest.RestorePayments + "--conflicts"} {
+		k, _, direct := clitest.WithoutGate(t, 1)
+		clitest.Produce(t, direct, "payments", clitest.Payment("a", "1", 5, 0))
+		clitest.Produce(t, direct, "left-out", clitest.LetterOf(clitest.Payment("a", "1", 6, 1), 0, true))
 		ctx, cancel := context.WithCancel(t.Context())
 		k.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
 			cancel()
@@ -54,12 +58,13 @@ func TestAnInterruptedRestoreSaysWhatMayStillArrive(t *testing.T) {
 
 // Under a quota, a second request would wait in the broker's socket, and be stored after the run has ended.
 func TestRestoreObeysAQuota(t *testing.T) {
-	k, _, direct := withoutGate(t, 1)
-	produceForAudit(t, direct, "payments", sentPayment("a", "1", 5, 0))
+	t.Parallel()
+	k, _, direct := clitest.WithoutGate(t, 1)
+	clitest.Produce(t, direct, "payments", clitest.Payment("a", "1", 5, 0))
 	for amount := 6; amount < 8; amount++ { // each needs a request of its own
-		large := sentPayment("a", "1", amount, 1)
+		large := clitest.Payment("a", "1", amount, 1)
 		large.Headers = []kgo.RecordHeader{{Key: "padding", Value: make([]byte, 400<<10)}}
-		produceForAudit(t, direct, "left-out", letterOf(large, 0, true))
+		clitest.Produce(t, direct, "left-out", clitest.LetterOf(large, 0, true))
 	}
 	var requests atomic.Int32
 	k.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -73,7 +78,7 @@ func TestRestoreObeysAQuota(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	out := &interrupting{at: "quota", cancel: func() { go cancel() }} // later, so that a second request could go first
-	expectEarlyEnd(t, ctx, out, restoreLetter+"0/0-1", "delays the next write for 1h", "before that: 1\nYou can run the same command again now")
+	expectEarlyEnd(t, ctx, out, clitest.RestoreLetter+"0/0-1", "delays the next write for 1h", "before that: 1\nYou can run the same command again now")
 	if n := requests.Load(); n != 1 {
 		t.Errorf("it has sent %d requests", n)
 	}
@@ -81,11 +86,12 @@ func TestRestoreObeysAQuota(t *testing.T) {
 
 // The message of a killed run is at the leader, but above the high watermark.
 func TestRestoreSeesWhatOnlyTheLeaderHas(t *testing.T) {
-	k, _, direct := withoutGate(t, 1)
-	conflict := sentPayment("a", "1", 6, 1)
-	produceForAudit(t, direct, "payments", sentPayment("a", "1", 5, 0))
-	produceForAudit(t, direct, "payments", conflict)
-	produceForAudit(t, direct, "left-out", letterOf(conflict, 0, true))
+	t.Parallel()
+	k, _, direct := clitest.WithoutGate(t, 1)
+	conflict := clitest.Payment("a", "1", 6, 1)
+	clitest.Produce(t, direct, "payments", clitest.Payment("a", "1", 5, 0))
+	clitest.Produce(t, direct, "payments", conflict)
+	clitest.Produce(t, direct, "left-out", clitest.LetterOf(conflict, 0, true))
 	k.ControlKey(int16(kmsg.ListOffsets), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
 		req := r.(*kmsg.ListOffsetsRequest)
@@ -99,5 +105,5 @@ func TestRestoreSeesWhatOnlyTheLeaderHas(t *testing.T) {
 		}
 		return resp, nil, true
 	})
-	expectCommand(t, restoreLetter+"0/0", 0, "lack its newest messages", "in the topic already", "put back into payments: 0\n")
+	clitest.Expect(t, clitest.RestoreLetter+"0/0", 0, "lack its newest messages", "in the topic already", "put back into payments: 0\n")
 }

@@ -1,4 +1,4 @@
-package cli
+package auditing_test
 
 import (
 	"crypto/hmac"
@@ -13,6 +13,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -113,18 +115,27 @@ func isSigned(message string) bool {
 	return signature == fmt.Sprintf("%x", key) && query.Get("Action") == "kafka-cluster:Connect" && query.Get("X-Amz-Credential") == awsKey+"/"+scope
 }
 
+// setForAWS also sets the variables of the process, where the AWS SDK reads them.
+func setForAWS(t *testing.T, variables ...string) {
+	clitest.Set(t, variables...)
+	for _, variable := range variables {
+		name, value, _ := strings.Cut(variable, "=")
+		t.Setenv(name, value)
+	}
+}
+
 func TestAuditLogsInWithMSKIAM(t *testing.T) {
 	ca := secured.NewAuthority(t)
-	k, _ := embedded(t, kfake.ListenFn(func(network, addr string) (net.Listener, error) {
+	k, _ := clitest.Cluster(t, kfake.ListenFn(func(network, addr string) (net.Listener, error) {
 		l, err := tls.Listen(network, addr, ca.Server(t))
 		return iamListener{l}, err
 	}))
-	checkWith(t, "AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=/nowhere", "AWS_SHARED_CREDENTIALS_FILE=/nowhere", "AWS_PROFILE=", "AWS_SESSION_TOKEN=",
+	setForAWS(t, "AWS_EC2_METADATA_DISABLED=true", "AWS_CONFIG_FILE=/nowhere", "AWS_SHARED_CREDENTIALS_FILE=/nowhere", "AWS_PROFILE=", "AWS_SESSION_TOKEN=",
 		"AWS_ACCESS_KEY_ID="+awsKey, "AWS_SECRET_ACCESS_KEY="+awsSecret, "AWS_REGION="+awsRegion)
 	variables := func(more ...string) []string {
 		return append([]string{"UPSTREAM_TLS=on", "UPSTREAM_TLS_CA_FILE=" + ca.CAFile(), "UPSTREAM_SASL_MECHANISM=AWS_MSK_IAM"}, more...)
 	}
-	properties := fileWith(t, `security.protocol=SASL_SSL
+	properties := clitest.FileWith(t, `security.protocol=SASL_SSL
 sasl.mechanism=AWS_MSK_IAM
 sasl.jaas.config=software.amazon.msk.auth.iam.IAMLoginModule required;
 sasl.client.callback.handler.class=software.amazon.msk.auth.iam.IAMClientCallbackHandler
@@ -142,10 +153,10 @@ ssl.truststore.location=`+ca.CAFile())
 		"no login":       {variables()[:2], nil, 2, "Kafka asks for a login (OAUTHBEARER)"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			checkWith(t, c.settings...)
-			run := runAuditWith(t, append(c.flags, "--brokers", k.ListenAddrs()[0], "--topic", "orders")...)
-			if all := run.stdout + run.stderr; run.code != c.code || !strings.Contains(all, c.says) || strings.Contains(all, awsSecret) {
-				t.Errorf("exit code %d, want %d and %q:\n%s", run.code, c.code, c.says, all)
+			setForAWS(t, c.settings...)
+			run := clitest.Audit(t, append(c.flags, "--brokers", k.ListenAddrs()[0], "--topic", "orders")...)
+			if all := run.Stdout + run.Stderr; run.Code != c.code || !strings.Contains(all, c.says) || strings.Contains(all, awsSecret) {
+				t.Errorf("exit code %d, want %d and %q:\n%s", run.Code, c.code, c.says, all)
 			}
 		})
 	}

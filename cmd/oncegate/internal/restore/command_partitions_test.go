@@ -1,15 +1,18 @@
-package cli
+package restore_test
 
 import (
 	"strings"
 	"testing"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // A letter for a partition that the topic lacks does not keep the others from being put back.
 func TestRestoreSkipsAMissingPartition(t *testing.T) {
-	broker := auditBroker(t, "left-out", "orders")
+	t.Parallel()
+	broker := clitest.Broker(t, "left-out", "orders")
 	letter := func(partition, value string) kgo.Record {
 		r := kgo.Record{Value: []byte(value)}
 		for field := range strings.FieldsSeq("topic=orders partition=" + partition + " timestamp=-1 rule=x first-partition=0 first-offset=0 differs=true") {
@@ -18,11 +21,11 @@ func TestRestoreSkipsAMissingPartition(t *testing.T) {
 		}
 		return r
 	}
-	produceForAudit(t, auditProducer(t, broker), "left-out", letter("77", `{"id":1}`), letter("0", `{"id":1}`))
+	clitest.Produce(t, clitest.Producer(t, broker), "left-out", letter("77", `{"id":1}`), letter("0", `{"id":1}`))
 	var out strings.Builder
-	code := Run(t.Context(), []string{"restore", "--brokers", broker, "--dead-letter", "left-out", "--topic", "orders", "--by", "json:id"}, &out, &out)
+	code := clitest.Run(t, []string{"restore", "--brokers", broker, "--dead-letter", "left-out", "--topic", "orders", "--by", "json:id"}, &out, &out)
 	const want = "put back into orders: 1\nskipped, since orders does not have their partition: 1\n"
-	if code != 1 || out.String() != want || auditJSON(t, broker, "orders").Records != 1 {
+	if code != 1 || out.String() != want || clitest.AuditJSON(t, broker, "orders").Records != 1 {
 		t.Errorf("exit code %d:\n%s", code, &out)
 	}
 }
