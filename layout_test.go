@@ -218,6 +218,7 @@ func TestEachRuleCanFail(t *testing.T) {
 		{"proxy/x.go", imports("test/kit/tap"), "for tests"},
 		{"proxy/x.go", imports("proxy/test/proxytest"), "for tests"},
 		{"proxy/x.go", `import "testing/synctest"`, "for tests"},
+		{"proxy/x_test.go", imports("test/kit/gate"), "build the binary"},
 		{steps[0] + "/x.go", imports(steps[1]), "steps don't know each other"},
 		{steps[2] + "/x.go", imports(produce[0]), "who calls it"},
 		{produce[0] + "/x.go", imports(relay[0]), "its connection"},

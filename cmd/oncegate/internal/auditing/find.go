@@ -142,7 +142,7 @@ func (f *findFlags) find(ctx context.Context, stderr io.Writer) (*find.Report, e
 	if registry != nil {
 		defer registry.Close()
 	}
-	job, err := f.newJob(registry)
+	req, err := f.newRequest(registry)
 	if err != nil {
 		return nil, err
 	}
@@ -155,21 +155,16 @@ func (f *findFlags) find(ctx context.Context, stderr io.Writer) (*find.Report, e
 	// The dead letters are opened first, so that the topic has the original of each.
 	var lettersErr error
 	if f.deadLetter != "" {
-		job.Letters, lettersErr = audit.OpenTopic(ctx, client, f.deadLetter, audit.Selection{Since: f.since})
+		req.Letters, lettersErr = audit.OpenTopic(ctx, client, f.deadLetter, audit.Selection{Since: f.since})
 	}
-	job.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{Since: f.since})
+	req.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{Since: f.since})
 	if err != nil {
 		return nil, err
 	}
 	bar := &passes{out: stderr}
 	defer bar.end()
-	job.Progress = bar.begin
-	if job.Letters != nil {
-		if err := job.ReadDecisions(ctx); err != nil {
-			return nil, err
-		}
-	}
-	report, err := find.Search(ctx, job, find.Commands{Restore: string(f.restoreCommand()), Conflicts: f.conflictsCommand, Lost: f.lostCommand})
+	commands := find.Commands{Restore: string(f.restoreCommand()), Conflicts: f.conflictsCommand, Lost: f.lostCommand}
+	report, err := find.Search(ctx, req, bar.begin, commands)
 	if err == nil && lettersErr != nil {
 		report.Error = fmt.Sprintf("the dead letters were not read: %v", lettersErr)
 	}

@@ -77,7 +77,7 @@ type passes struct {
 	last *progress // may be nil
 }
 
-// begin is a restore.Job's Progress.
+// begin is a restore.Progress.
 func (all *passes) begin(t *audit.Topic) func(*audit.Batch) {
 	p := newProgress(all.out, t.Total())
 	p.name = printable.Text(t.Name) + ": "

@@ -132,23 +132,23 @@ func (f *restoreFlags) run(ctx context.Context, stdout, stderr io.Writer) (isUns
 		return false, err
 	}
 	f.printDoubts(stdout, result)
-	f.printUnread(stdout, s.job.Unread())
+	f.printUnread(stdout, result.Unread)
 	f.printCounts(stdout, result)
 	switch {
 	case f.dryRun && f.conflicts:
-		f.printOpen(stdout, 0, s.job.Open())
+		f.printOpen(stdout, 0, s.survey.Open())
 		f.adviseOnConflicts(stdout, result)
 	case f.dryRun:
 		f.printChosen(stdout, result)
 		f.adviseAfterDryRun(stdout, result)
 	case f.compares():
-		s.job.SendDecisions = s.lateSender(ctx, f.deadLetter)
-		closed, err := s.job.Record(ctx)
+		writer := restore.Writer{Survey: s.survey, Decisions: s.lateSender(ctx, f.deadLetter)}
+		closed, err := writer.Record(ctx, result)
 		if err != nil { // scripts for earlier releases run without the right to write there
 			fmt.Fprintf(stderr, "oncegate restore: warning: %v\nSo conflicts stay open that the topic has. This closes them:\n  %s --close-stored\n", err, f.restoreCommand())
 			break
 		}
-		f.printOpen(stdout, closed, s.job.Open())
+		f.printOpen(stdout, closed, s.survey.Open())
 	}
 	return result.IsUnsure(), nil
 }
@@ -200,22 +200,12 @@ func parseRestoreFlags(env config.Environ, args []string, stderr io.Writer) (*re
 }
 
 // restore does --conflicts, --by or --all.
-func (f *restoreFlags) restore(ctx context.Context, s *restoreSession, stdout, stderr io.Writer) (none restore.Result, err error) {
-	job := s.job
-	job.OnRepeats = func(count int) { f.warnOfRepeats(stderr, count) }
-	switch {
-	case !f.dryRun:
-		job.Send, err = s.sender(ctx, f.topic)
-	case f.conflicts:
-		job.BeforeShow = func(o restore.Overview) { f.printOverview(stdout, o) }
-		job.Show = func(c *restore.Conflict) error { return f.printConflict(ctx, &s.printer, c) }
-	case f.by != nil:
-		err = f.listLetters(ctx, s, stdout)
+func (f *restoreFlags) restore(ctx context.Context, s *restoreSession, stdout, stderr io.Writer) (result restore.Result, err error) {
+	if f.dryRun {
+		result, err = f.count(ctx, s, stdout, stderr)
+	} else {
+		result, err = f.putBack(ctx, s, stderr)
 	}
-	if err != nil {
-		return none, err
-	}
-	result, err := job.Run(ctx)
 	switch {
 	case errors.Is(err, restore.ErrNoIDs) && f.conflicts:
 		err = fmt.Errorf("the rule has the identity %s, but %w, so nothing was put back; correct the rule, or set the one that has skipped them", f.rule.ID(), err)
@@ -226,7 +216,31 @@ func (f *restoreFlags) restore(ctx context.Context, s *restoreSession, stdout, s
 		return result, err
 	}
 	s.messages = nil // an Oncegate also acknowledges what it skips
-	return verifyRestored(ctx, *job, result)
+	return verifyRestored(ctx, s.survey, result)
+}
+
+// count does a dry run.
+func (f *restoreFlags) count(ctx context.Context, s *restoreSession, stdout, stderr io.Writer) (none restore.Result, err error) {
+	var listener restore.Listener
+	switch {
+	case f.conflicts:
+		listener.BeforeShow = func(o restore.Overview) { f.printOverview(stdout, o) }
+		listener.Show = func(c *restore.Conflict) error { return f.printConflict(ctx, &s.printer, c) }
+	case f.by != nil:
+		if listener, err = f.listLetters(ctx, s, stdout); err != nil {
+			return none, err
+		}
+	}
+	listener.OnRepeats = func(count int) { f.warnOfRepeats(stderr, count) }
+	return s.survey.Count(ctx, listener)
+}
+
+func (f *restoreFlags) putBack(ctx context.Context, s *restoreSession, stderr io.Writer) (none restore.Result, err error) {
+	writer := restore.Writer{Survey: s.survey}
+	if writer.Messages, err = s.sender(ctx, f.topic); err != nil {
+		return none, err
+	}
+	return writer.PutBack(ctx, restore.Listener{OnRepeats: func(count int) { f.warnOfRepeats(stderr, count) }})
 }
 
 // leadsToOncegate reports whether one of the addresses is an Oncegate's.
@@ -245,17 +259,18 @@ func leadsToOncegate(ctx context.Context, up upstream.Config) bool {
 	return all.Wait() != nil
 }
 
-// verifyRestored checks a job that has run through an Oncegate, whose rule may have acknowledged the messages and
+// verifyRestored checks a run that has written through an Oncegate, whose rule may have acknowledged the messages and
 // skipped them again. The topic must have grown by their number, and have their ids.
-func verifyRestored(ctx context.Context, job restore.Job, result restore.Result) (restore.Result, error) {
-	after, err := job.Topic.Reopen(ctx)
+func verifyRestored(ctx context.Context, survey *restore.Survey, result restore.Result) (restore.Result, error) {
+	req := survey.Request()
+	after, err := req.Topic.Reopen(ctx)
 	if err != nil {
 		return result, err
 	}
-	missing := result.Restored - int(endsOf(after)-endsOf(job.Topic))
-	if job.By != nil {
-		job.Topic, job.Send, job.OnRepeats = after, sendNothing, nil
-		again, err := job.Run(ctx)
+	missing := result.Restored - int(endsOf(after)-endsOf(req.Topic))
+	if req.By != nil {
+		req.Topic = after
+		again, err := survey.With(req).Count(ctx, restore.Listener{})
 		if err != nil {
 			return result, err
 		}

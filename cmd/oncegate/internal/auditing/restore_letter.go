@@ -67,25 +67,21 @@ func (f *restoreFlags) outcome() (deadletter.Outcome, string) {
 func (f *restoreFlags) decide(ctx context.Context, s *restoreSession, stdout io.Writer) (isUnsure bool, err error) {
 	outcome, verb := f.outcome()
 	stores := f.letters != nil && outcome == deadletter.Stored
+	var listener restore.Listener
+	var writer restore.Writer
 	if f.dryRun {
-		s.job.Show = func(c *restore.Conflict) error { return f.printConflict(ctx, &s.printer, c) }
-	} else {
-		if stores && leadsToOncegate(ctx, s.up) {
-			return false, errors.New("--brokers names an Oncegate, whose rule would skip the messages again: name Kafka's own brokers")
-		}
-		s.job.SendDecisions, err = s.sender(ctx, f.deadLetter)
-		if err == nil && stores {
-			s.job.Send, err = s.sender(ctx, f.topic)
-		}
-		if err != nil {
-			return false, fmt.Errorf("%w; nothing was written", err)
-		}
+		listener.Show = func(c *restore.Conflict) error { return f.printConflict(ctx, &s.printer, c) }
+	} else if writer, err = f.openWriter(ctx, s, stores); err != nil {
+		return false, err
 	}
-	done, err := s.job.Decide(ctx, f.letters, outcome)
+	done, err := s.survey.Plan(ctx, f.letters, outcome, listener)
+	if err == nil && !f.dryRun {
+		err = writer.CarryOut(ctx, done)
+	}
 	if err != nil {
 		return false, err
 	}
-	f.printUnread(stdout, s.job.Unread())
+	f.printUnread(stdout, done.Unread)
 	for _, c := range done.Named {
 		about, err := s.printer.Summary(ctx, &c.Record)
 		if err != nil {
@@ -105,6 +101,22 @@ func (f *restoreFlags) decide(ctx context.Context, s *restoreSession, stdout io.
 	if done.Passed > 0 {
 		fmt.Fprintf(stdout, "passed over, since they are no conflicts: %d\n", done.Passed)
 	}
-	f.printOpen(stdout, done.Closed, s.job.Open())
+	f.printOpen(stdout, done.Closed, s.survey.Open())
 	return done.IsUnsure, nil
+}
+
+// openWriter fails before anything is read if a decision could not be carried out. stores says that messages are put back.
+func (f *restoreFlags) openWriter(ctx context.Context, s *restoreSession, stores bool) (w restore.Writer, err error) {
+	if stores && leadsToOncegate(ctx, s.up) {
+		return w, errors.New("--brokers names an Oncegate, whose rule would skip the messages again: name Kafka's own brokers")
+	}
+	w.Survey = s.survey
+	w.Decisions, err = s.sender(ctx, f.deadLetter)
+	if err == nil && stores {
+		w.Messages, err = s.sender(ctx, f.topic)
+	}
+	if err != nil {
+		return w, fmt.Errorf("%w; nothing was written", err)
+	}
+	return w, nil
 }

@@ -23,8 +23,8 @@ func (f *restoreFlags) warnOfRepeats(stderr io.Writer, count int) {
 // maxChosen limits the list of what a dry run of --by would put back.
 const maxChosen = 50
 
-// listLetters makes a dry run of --by name letters, with the id by which --id can choose them.
-func (f *restoreFlags) listLetters(ctx context.Context, s *restoreSession, stdout io.Writer) error {
+// listLetters returns the listener by which a dry run of --by names letters, with the id by which --id can choose them.
+func (f *restoreFlags) listLetters(ctx context.Context, s *restoreSession, stdout io.Writer) (listener restore.Listener, err error) {
 	ids, err := idtext.NewReader(f.identity().Parts(), f.topic, s.registry)
 	describe := func(l *restore.Letter) (string, error) {
 		id, err := ids.Readable(ctx, &l.Record)
@@ -34,14 +34,14 @@ func (f *restoreFlags) listLetters(ctx context.Context, s *restoreSession, stdou
 		}
 		return fmt.Sprintf("%s %s, dead letter %v of %s, taken for a %s", f.identity(), idtext.Shown(id), l.At, idtext.Shown(idtext.Time(l.Time)), kind), err
 	}
-	s.job.OnTooOld = func(l *restore.Letter) error {
+	listener.OnTooOld = func(l *restore.Letter) error {
 		text, err := describe(l)
 		if err == nil {
 			_, err = fmt.Fprintln(stdout, "too old:", text)
 		}
 		return err
 	}
-	s.job.OnChosen = func(l *restore.Letter) error {
+	listener.OnChosen = func(l *restore.Letter) error {
 		if len(f.chosen) == maxChosen {
 			return nil
 		}
@@ -49,7 +49,7 @@ func (f *restoreFlags) listLetters(ctx context.Context, s *restoreSession, stdou
 		f.chosen = append(f.chosen, text)
 		return err
 	}
-	return err
+	return listener, err
 }
 
 func (f *restoreFlags) printChosen(stdout io.Writer, r restore.Result) {

@@ -18,11 +18,11 @@ import (
 // restoreSession has what one run of oncegate restore has opened.
 type restoreSession struct {
 	up       upstream.Config
-	registry *identity.Registry   // may be nil
-	job      *restore.Job         // it writes nothing until it gets a sender
+	registry *identity.Registry // may be nil
+	survey   *restore.Survey
 	printer  export.Conflicts     // if the rule has compare=
 	cluster  *upstream.Cluster    // nil until the first sender
-	messages *deadletter.Producer // that of job.Send; nil in a run that only reads or decides
+	messages *deadletter.Producer // that for the topic; nil in a run that only reads or decides
 	stderr   io.Writer
 	closers  []func()
 }
@@ -41,58 +41,57 @@ func (s *restoreSession) open(ctx context.Context, f *restoreFlags, stdout, stde
 	if s.registry != nil {
 		s.closers = append(s.closers, s.registry.Close)
 	}
-	s.job, err = f.newJob(s.registry)
+	req, err := f.newRequest(s.registry)
 	if err != nil {
 		return err
 	}
-	s.job.Send, s.job.Progress = sendNothing, f.bar.begin
-	s.job.IsFinal = !f.dryRun && !f.dismiss && !f.reopen
+	req.IsFinal = !f.dryRun && !f.dismiss && !f.reopen
 	client, err := connect(ctx, s.up)
 	if err != nil {
 		return err
 	}
 	s.closers = append(s.closers, client.Close)
-	s.job.Letters, err = audit.OpenTopic(ctx, client, f.deadLetter, audit.Selection{})
+	req.Letters, err = audit.OpenTopic(ctx, client, f.deadLetter, audit.Selection{})
 	if err != nil {
 		return err
 	}
-	s.job.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{ToLogEnd: true}) // a killed run may have written there
+	req.Topic, err = audit.OpenTopic(ctx, client, f.topic, audit.Selection{ToLogEnd: true}) // a killed run may have written there
 	var errGone error
 	if errors.Is(err, audit.ErrNoTopic) && (f.dismiss || f.conflicts && f.dryRun) { // its conflicts stay open until they are dismissed
-		s.job.Topic = &audit.Topic{Name: f.topic, Cleanup: "delete"}
+		req.Topic = &audit.Topic{Name: f.topic, Cleanup: "delete"}
 		errGone, err = err, nil
 	}
 	if err != nil {
 		return err
 	}
-	noteReplicas(stderr, s.job.Topic)
+	noteReplicas(stderr, req.Topic)
 	switch {
 	case f.all:
-		s.job.By, s.job.Rule, s.job.LastValueCounts = nil, nil, false
+		req.By, req.Rule, req.LastValueCounts = nil, nil, false
+		s.survey = restore.NewSurvey(req, nil, f.bar.begin)
 		return nil
-	case s.job.Topic.Cleanup == "":
+	case req.Topic.Cleanup == "":
 		return fmt.Errorf("Kafka does not tell whether %s is compacted, so a message might replace a newer value: give the user DESCRIBE_CONFIGS on the topic", f.topic)
 	case f.mode() != "":
-		s.job.By, s.job.OnlyConflicts = s.job.Rule, true
+		req = req.ForConflicts()
 		s.printer = export.Conflicts{Out: stdout, Topic: f.topic, Identity: f.rule.ID(), Compare: f.rule.Compared(), Registry: s.registry}
 	}
-	if err := s.job.SkipEarlyLetters(ctx); err != nil {
+	if req, err = req.WithoutEarlyLetters(ctx); err != nil {
 		return err
 	}
-	if err := s.job.ReadDecisions(ctx); err != nil || errGone == nil {
+	s.survey = restore.NewSurvey(req, nil, f.bar.begin)
+	if err := s.survey.ReadDecisions(ctx); err != nil || errGone == nil {
 		return err
 	}
-	if s.job.Open() == 0 {
+	if s.survey.Open() == 0 {
 		return errGone
 	}
 	fmt.Fprintf(stderr, "oncegate restore: warning: %v\n", errGone)
 	return nil
 }
 
-func sendNothing([]deadletter.Message) error { return nil }
-
 // sender returns a function that writes to a topic. It fails if Kafka says that the user may not do that.
-func (s *restoreSession) sender(ctx context.Context, topic string) (func([]deadletter.Message) error, error) {
+func (s *restoreSession) sender(ctx context.Context, topic string) (restore.Send, error) {
 	if s.cluster == nil {
 		s.cluster = upstream.NewCluster(s.up, upstream.NewDialer(s.up))
 		running, stop := context.WithCancel(ctx)
@@ -105,15 +104,15 @@ func (s *restoreSession) sender(ctx context.Context, topic string) (func([]deadl
 	}
 	s.closers = append(s.closers, producer.Close)
 	producer.OnThrottle = noteQuota(s.stderr)
-	if topic == s.job.Topic.Name {
+	if topic == s.survey.Request().Topic.Name {
 		s.messages = producer
 	}
 	return producer.Send, nil
 }
 
 // lateSender is like sender, but asks for the right only once there is something to write.
-func (s *restoreSession) lateSender(ctx context.Context, topic string) func([]deadletter.Message) error {
-	var send func([]deadletter.Message) error
+func (s *restoreSession) lateSender(ctx context.Context, topic string) restore.Send {
+	var send restore.Send
 	return func(all []deadletter.Message) (err error) {
 		if send == nil {
 			send, err = s.sender(ctx, topic)

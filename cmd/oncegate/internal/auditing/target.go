@@ -95,7 +95,7 @@ func (t *target) connection(verb string, stderr io.Writer) (upstream.Config, err
 	return up, up.Check()
 }
 
-// registry returns the Schema Registry if the job reads Avro, and otherwise nil.
+// registry returns the Schema Registry if the command reads Avro, and otherwise nil.
 func (t *target) registry() (*identity.Registry, error) {
 	idNeeds := (t.by != nil || t.ids != nil) && t.identity().NeedsRegistry()
 	if !idNeeds && !(t.compares() && t.rule.NeedsRegistry()) {
@@ -108,26 +108,26 @@ func (t *target) registry() (*identity.Registry, error) {
 	return registry, err
 }
 
-// newJob returns a job that selects the messages, without its topics.
-func (t *target) newJob(registry *identity.Registry) (job *restore.Job, err error) {
-	job = &restore.Job{Now: time.Now(), Since: t.since}
+// newRequest returns a request that selects the messages, without its topics.
+func (t *target) newRequest(registry *identity.Registry) (req restore.Request, err error) {
+	req = restore.Request{Now: time.Now(), Since: t.since}
 	if t.identity() == nil {
-		return job, nil
+		return req, nil
 	}
-	job.By = &records.Identity{By: records.ByParts, Parts: t.identity().String(), Topic: t.topic, Registry: registry}
-	if err := job.By.Deliveries.UnmarshalText([]byte(input.Unquote(t.env.Get("IDEMPOTENCY_DELIVERY_HEADERS")))); err != nil {
-		return nil, fmt.Errorf("IDEMPOTENCY_DELIVERY_HEADERS: %w", err)
+	req.By = &records.Identity{By: records.ByParts, Parts: t.identity().String(), Topic: t.topic, Registry: registry}
+	if err := req.By.Deliveries.UnmarshalText([]byte(input.Unquote(t.env.Get("IDEMPOTENCY_DELIVERY_HEADERS")))); err != nil {
+		return req, fmt.Errorf("IDEMPOTENCY_DELIVERY_HEADERS: %w", err)
 	}
 	if t.rule != nil {
-		job.Follow(*t.rule)
+		req = req.Following(*t.rule)
 	} else {
-		job.Window, err = defaultWindow(t.env)
+		req.Window, err = defaultWindow(t.env)
 	}
 	if t.compares() {
-		job.Rule = restore.IdentityOf(job.Inbox, t.topic)
+		req.Rule = restore.IdentityOf(req.Inbox, t.topic)
 	}
 	if err == nil && t.ids != nil {
-		job.IDs, err = idtext.NewSet(t.ids, t.identity(), t.topic, registry)
+		req.IDs, err = idtext.NewSet(t.ids, t.identity(), t.topic, registry)
 	}
-	return job, err
+	return req, err
 }

@@ -134,22 +134,21 @@ func (c *checker) canCompare(rule *config.KeyRule) bool {
 // errTooMany keeps the memory low, since the check may run in Oncegate's container.
 var errTooMany = errors.New("they are too many")
 
-// openJob returns a job that writes nothing. Its topic is opened after the letters, so it has the original of each.
-func (c *checker) openJob(ctx context.Context, s *skipped) (job *restore.Job, err error) {
-	job = &restore.Job{Letters: s.history.letters, Index: s.history.index, Now: s.history.now, Send: func([]deadletter.Message) error { return nil }}
-	job.By = &records.Identity{By: records.ByParts, Parts: s.identity, Topic: s.topic, Registry: c.plan.Registry, Deliveries: s.rule.Deliveries}
-	job.Follow(*s.rule)
-	job.Topic, err = audit.OpenTopic(ctx, c.client, s.topic, audit.Selection{})
-	return job, err
+// openRequest returns a request for all letters of a topic. The topic is opened after these, so it has the original of each.
+func (c *checker) openRequest(ctx context.Context, s *skipped) (req restore.Request, err error) {
+	req = restore.Request{Letters: s.history.letters, Now: s.history.now}
+	req.By = &records.Identity{By: records.ByParts, Parts: s.identity, Topic: s.topic, Registry: c.plan.Registry, Deliveries: s.rule.Deliveries}
+	req.Topic, err = audit.OpenTopic(ctx, c.client, s.topic, audit.Selection{})
+	return req.Following(*s.rule), err
 }
 
-// readDecisions makes a job obey the decisions, if there are any.
-func (s *skipped) readDecisions(ctx context.Context, job *restore.Job) error {
+// readDecisions makes a survey obey the decisions, if there are any.
+func (s *skipped) readDecisions(ctx context.Context, survey *restore.Survey) error {
 	switch {
 	case s.decisions == 0:
 		return nil
 	case max(s.decisions, s.allMarked) > smallTopic: // not their sum, or a repair would make them too many
 		return errTooMany
 	}
-	return job.ReadDecisions(ctx)
+	return survey.ReadDecisions(ctx)
 }

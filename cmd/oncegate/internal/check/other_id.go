@@ -44,13 +44,14 @@ func (c *checker) compareOtherIDs(ctx context.Context, s *skipped) (none restore
 	if s.byOtherID > smallTopic {
 		return none, errTooMany
 	}
-	job, err := c.openJob(ctx, s)
+	req, err := c.openRequest(ctx, s)
 	if err != nil {
 		return none, err
 	}
-	job.OnlyOtherIdentity = true
-	if err := s.readDecisions(ctx, job); err != nil {
+	req.OnlyOtherIdentity = true
+	survey := restore.NewSurvey(req, s.history.index, nil)
+	if err := s.readDecisions(ctx, survey); err != nil {
 		return none, err
 	}
-	return job.Run(ctx)
+	return survey.Count(ctx, restore.Listener{})
 }

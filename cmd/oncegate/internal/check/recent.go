@@ -27,15 +27,14 @@ func recentSince(rule *config.KeyRule, now time.Time) time.Time {
 // recent describes the recent dead letters of one topic.
 type recent struct {
 	since            time.Time
-	earliest         int64           // of their timestamps
-	originals        map[int32]int64 // the lowest offset that they name, by partition
+	need             restore.Need
 	marked, unmarked int
 	markedAt         []audit.Place  // of the first smallTopic
 	repeats          sampledRepeats // of the unmarked ones
 
-	job   *restore.Job   // nil until it is needed
-	sieve *restore.Sieve // nil until there is an unmarked one
-	err   error          // why the sieve lacks some
+	survey *restore.Survey // nil until it is needed
+	sieve  *restore.Sieve  // nil until there is an unmarked one
+	err    error           // why the sieve lacks some
 }
 
 // addRecent counts a letter if it is recent. It reports whether it is a recent one that is not marked.
@@ -43,13 +42,7 @@ func (r *recent) addRecent(l *restore.Letter) (isUnmarked bool) {
 	if l.Time < r.since.UnixMilli() {
 		return false
 	}
-	if r.originals == nil {
-		r.earliest, r.originals = l.Time, make(map[int32]int64)
-	}
-	r.earliest = min(r.earliest, l.Time, l.Timestamp) // a message that is put back keeps its own timestamp
-	if lowest, isKnown := r.originals[l.FirstPartition]; l.FirstOffset >= 0 && (!isKnown || l.FirstOffset < lowest) {
-		r.originals[l.FirstPartition] = l.FirstOffset
-	}
+	r.need.Add(l)
 	if !l.MarkedConflict {
 		r.unmarked++
 		r.repeats.add(&l.Letter)
@@ -62,19 +55,18 @@ func (r *recent) addRecent(l *restore.Letter) (isUnmarked bool) {
 	return false
 }
 
-// conflictsJob returns the job that compares a topic's recent letters.
-func (c *checker) conflictsJob(ctx context.Context, s *skipped) (*restore.Job, error) {
-	if s.job != nil {
-		return s.job, nil
+// conflictsSurvey returns the survey that compares a topic's recent letters.
+func (c *checker) conflictsSurvey(ctx context.Context, s *skipped) (*restore.Survey, error) {
+	if s.survey != nil {
+		return s.survey, nil
 	}
-	job, err := c.openJob(ctx, s)
+	req, err := c.openRequest(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	job.By.Compare = cmp.Or(s.rule.Compare, "content")
-	job.Since, job.Rule, job.OnlyConflicts = s.since, job.By, true
-	s.job = job
-	return job, nil
+	req.Since = s.since
+	s.survey = restore.NewSurvey(req.Comparing(cmp.Or(s.rule.Compare, "content")), s.history.index, nil)
+	return s.survey, nil
 }
 
 func (c *checker) addToSieve(ctx context.Context, s *skipped, letters []restore.Letter) {
@@ -84,13 +76,13 @@ func (c *checker) addToSieve(ctx context.Context, s *skipped, letters []restore.
 	if s.err != nil {
 		return
 	}
-	job, err := c.conflictsJob(ctx, s)
+	survey, err := c.conflictsSurvey(ctx, s)
 	if err != nil {
 		s.err = err
 		return
 	}
 	if s.sieve == nil {
-		s.sieve = restore.NewSieve(job)
+		s.sieve = survey.NewSieve()
 	}
 	s.err = s.sieve.Add(ctx, letters)
 }
@@ -120,13 +112,13 @@ type absent struct {
 // compareRecent compares the letters that are worth it. hasLost says that Kafka has lost the original of one. The errors are
 // those for the marked letters, and for the others.
 func (c *checker) compareRecent(ctx context.Context, s *skipped, isCounted, hasLost bool) (a absent, markedErr, unmarkedErr error) {
-	job, err := c.conflictsJob(ctx, s)
+	survey, err := c.conflictsSurvey(ctx, s)
 	if err != nil {
 		return a, err, err
 	}
 	comparesAll := c.plan.ReadsAll || hasLost
 	if !comparesAll {
-		if comparesAll, err = s.isSmall(ctx, job); err != nil {
+		if comparesAll, err = s.isSmall(ctx, survey.Request()); err != nil {
 			return a, err, err
 		}
 	}
@@ -146,14 +138,14 @@ func (c *checker) compareRecent(ctx context.Context, s *skipped, isCounted, hasL
 		letters = s.sieve.Left
 	}
 	// Without the decisions, an unmarked conflict that was dismissed counts as missing. That ends when it is no longer recent.
-	markedErr = s.readDecisions(ctx, job)
+	markedErr = s.readDecisions(ctx, survey)
 	if s.marked > smallTopic {
 		markedErr = errTooMany
 	}
 	if markedErr == nil {
 		letters = slices.Concat(letters, s.markedAt)
 	}
-	err = job.ReviewSome(ctx, letters, func(l *restore.Letter, v restore.Verdict) error {
+	err = survey.ReviewSome(ctx, letters, func(l *restore.Letter, v restore.Verdict) error {
 		a.add(l, v, isCounted)
 		return nil
 	})
@@ -161,23 +153,15 @@ func (c *checker) compareRecent(ctx context.Context, s *skipped, isCounted, hasL
 }
 
 // isSmall reports whether all recent letters can be compared at once.
-func (s *skipped) isSmall(ctx context.Context, job *restore.Job) (bool, error) {
+func (s *skipped) isSmall(ctx context.Context, req restore.Request) (bool, error) {
 	if s.marked+s.unmarked > smallTopic {
 		return false, nil
 	}
-	if job.Topic.Total() <= smallTopic {
+	if req.Topic.Total() <= smallTopic {
 		return true, nil
 	}
-	part, err := job.Topic.Since(ctx, s.earliest-job.Window.Milliseconds())
-	if err != nil {
-		return false, err
-	}
-	for i, r := range part.Ranges {
-		if lowest, isKnown := s.originals[r.Partition]; isKnown {
-			part.Ranges[i].Start = max(r.LogStart, min(r.Start, lowest))
-		}
-	}
-	return part.Total() <= smallTopic, nil
+	offsets, err := s.need.Offsets(ctx, req)
+	return offsets <= smallTopic, err
 }
 
 // add takes the verdict on a letter. isCounted says that the marked ones are among the open conflicts, unless they are decided.

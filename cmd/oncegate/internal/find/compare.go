@@ -35,7 +35,7 @@ func (s *search) describe(ctx context.Context, m *Message, r *identity.Record) e
 	m.RecordKey = idtext.Shortened(idtext.Bytes(r.Key))
 	m.whole = restore.ContentOf(r)
 	m.Compared, m.digests = make(map[string]*string), make(digests)
-	reader := identity.Reader{Registry: s.job.By.Registry, Topic: s.job.By.Topic}
+	reader := identity.Reader{Registry: s.req.By.Registry, Topic: s.req.By.Topic}
 	m.outline, _ = fields.OutlineOf(ctx, &reader, r) // after an error, no field is named
 	for _, name := range s.compare.Parts() {
 		var err error
@@ -82,9 +82,9 @@ func (s *search) addToCensus(ctx context.Context, e *audit.Entry) {
 		return
 	}
 	s.counted++
-	reader := identity.Reader{Registry: s.job.By.Registry, Topic: s.job.By.Topic}
+	reader := identity.Reader{Registry: s.req.By.Registry, Topic: s.req.By.Topic}
 	if outline, err := fields.OutlineOf(ctx, &reader, new(e.Record())); err == nil {
-		s.census.Add([]byte(s.job.IDs.Last().ID), outline)
+		s.census.Add([]byte(s.req.IDs.Last().ID), outline)
 	}
 }
 

@@ -23,47 +23,41 @@ const maxListed = 1000
 
 type search struct {
 	Report
-	job      *restore.Job
-	commands Commands
-	compare  *identity.Identity
-	typed    []string          // a pasted column is still one
-	stories  map[string]*Story // by the typed id
-	recent   map[*Story]int    // the committed copies from the offsets on at which the job's Since begins
-	census   fields.Census
-	counted  int // the messages that the census has been offered
+	req        restore.Request
+	canRestore bool // the ids are those of the topic's rule, which has compare=
+	commands   Commands
+	compare    *identity.Identity
+	typed      []string          // a pasted column is still one
+	stories    map[string]*Story // by the typed id
+	recent     map[*Story]int    // the committed copies from the offsets on at which the request's Since begins
+	census     fields.Census
+	counted    int // the messages that the census has been offered
 }
 
 // Commands return the commands that a report advises.
 type Commands struct {
 	// Restore is the start of a command for the same topics.
 	Restore string
-	// Conflicts puts back the conflicts of some ids. It is called only if the job's By is the identity of its Rule.
+	// Conflicts puts back the conflicts of some ids. It is called only if the request's By is the identity of its Rule.
 	Conflicts func(ids []string) string
 	// Lost counts the letters from a time on whose originals Kafka has lost.
 	Lost func(by string, since int64) string
 }
 
-// Search looks for the job's IDs under its identity By.
-func Search(ctx context.Context, job *restore.Job, commands Commands) (*Report, error) {
-	canRestore := job.Rule != nil && job.Rule.Parts == job.By.Parts
-	s, err := newSearch(job)
+// Search looks for the request's IDs under its identity By. The request's Letters may be nil.
+func Search(ctx context.Context, req restore.Request, progress restore.Progress, commands Commands) (*Report, error) {
+	s, err := newSearch(req, commands)
 	if err != nil {
 		return nil, err
 	}
-	s.commands = commands
-	if canRestore {
-		job.Show = s.addWaiting
-	}
-	job.Progress = s.measuring(job.Progress)
-	job.OnStored = func(e *audit.Entry, id idtext.Match) error { return s.addCopy(ctx, e, id) }
-	err = job.Review(ctx, func(l *restore.Letter, v restore.Verdict) error { return s.addLetter(ctx, l, v) })
+	reviewed, err := s.review(ctx, progress)
 	if err != nil {
 		return nil, err
 	}
-	s.Topic.Ranges = job.Reach()
-	s.Topic.end(job.Topic, job.Now.UnixMilli())
+	s.Topic.Ranges = reviewed.Reach
+	s.Topic.end(req.Topic, req.Now.UnixMilli())
 	if s.Letters != nil {
-		s.Letters.end(job.Letters, job.Now.UnixMilli())
+		s.Letters.end(req.Letters, req.Now.UnixMilli())
 	}
 	s.splitColumns()
 	s.Found = true
@@ -75,9 +69,9 @@ func Search(ctx context.Context, job *restore.Job, commands Commands) (*Report, 
 		s.Found = s.Found && story.Found
 		story.OriginalDeleted = story.original == restore.Deleted
 		if !story.Found {
-			story.Similar = job.IDs.Similar(story.ID)
+			story.Similar = req.IDs.Similar(story.ID)
 		}
-		if canRestore && len(story.restorable) > 0 {
+		if s.canRestore && len(story.restorable) > 0 {
 			story.Restore = commands.Conflicts(story.restorable)
 		}
 		if story.OriginalLost {
@@ -91,28 +85,42 @@ func Search(ctx context.Context, job *restore.Job, commands Commands) (*Report, 
 		s.Error = fmt.Sprintf("none of the %d messages of %s has %s; correct the rule or --by", s.WithoutID, s.Topic.Name, s.Identity)
 	}
 	if s.Compare != "" && slices.ContainsFunc(s.IDs, func(story *Story) bool { return story.Skipped > 0 }) {
-		s.Unseen, err = job.UnseenParts()
+		s.Unseen = reviewed.Unseen
 	}
-	return &s.Report, err
+	return &s.Report, nil
 }
 
-// newSearch also makes the job compare the messages that have the same id under By.
-func newSearch(job *restore.Job) (s *search, err error) {
-	s = &search{job: job, stories: make(map[string]*Story), recent: make(map[*Story]int)}
-	s.Topic = newReach(job.Topic)
-	s.Identity, s.Since = job.By.Parts, idtext.Time(job.Since.UnixMilli())
-	if job.Rule != nil {
-		s.Compare = job.Rule.Compare
+// newSearch returns a search that compares the messages that have the same id under By.
+func newSearch(req restore.Request, commands Commands) (s *search, err error) {
+	s = &search{commands: commands, stories: make(map[string]*Story), recent: make(map[*Story]int)}
+	s.Topic = newReach(req.Topic)
+	s.Identity, s.Since = req.By.Parts, idtext.Time(req.Since.UnixMilli())
+	if req.Rule != nil {
+		s.Compare, s.canRestore = req.Rule.Compare, req.Rule.Parts == req.By.Parts
 	}
-	job.By.Compare = cmp.Or(s.Compare, wholeMessage)
-	job.Rule, job.OnlyConflicts = job.By, true
-	s.typed = job.IDs.Typed
-	job.IDs.Loosen()
-	for _, id := range job.IDs.Typed {
+	s.req = req.Comparing(cmp.Or(s.Compare, wholeMessage))
+	s.typed = req.IDs.Typed
+	req.IDs.Loosen()
+	for _, id := range req.IDs.Typed {
 		s.stories[id] = newStory(id)
 	}
-	s.compare, err = identity.Of(job.By.Compare)
+	s.compare, err = identity.Of(s.req.By.Compare)
 	return s, err
+}
+
+// review fills the stories.
+func (s *search) review(ctx context.Context, progress restore.Progress) (restore.Reviewed, error) {
+	survey := restore.NewSurvey(s.req, nil, s.measuring(progress))
+	if s.req.Letters != nil {
+		if err := survey.ReadDecisions(ctx); err != nil {
+			return restore.Reviewed{}, err
+		}
+	}
+	listener := restore.Listener{OnStored: func(e *audit.Entry, id idtext.Match) error { return s.addCopy(ctx, e, id) }}
+	if s.canRestore {
+		listener.Show = s.addWaiting
+	}
+	return survey.Review(ctx, listener, func(l *restore.Letter, v restore.Verdict) error { return s.addLetter(ctx, l, v) })
 }
 
 // splitColumns lists the stories. An id of several lines stands for one id on each, unless a message has that very id.
@@ -136,11 +144,11 @@ func newStory(id string) *Story {
 	return &Story{ID: id, Stored: []*Copy{}, Letters: []*Letter{}, Waiting: []Waiting{}, Decisions: []Decision{}, settled: make(map[ledger.Key]ledger.Outcome)}
 }
 
-// measuring extends a job's Progress, so that the first pass over its letters gives their Reach.
-func (s *search) measuring(progress func(*audit.Topic) func(*audit.Batch)) func(*audit.Topic) func(*audit.Batch) {
+// measuring extends progress, so that the first pass over the letters gives their Reach.
+func (s *search) measuring(progress restore.Progress) restore.Progress {
 	return func(t *audit.Topic) func(*audit.Batch) {
 		show := progress(t)
-		if t != s.job.Letters || s.Letters != nil {
+		if t != s.req.Letters || s.Letters != nil {
 			return show
 		}
 		s.Letters = newReach(t)
@@ -158,7 +166,7 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 	if !id.HasID {
 		s.WithoutID++
 	} else if s.Example == nil {
-		s.Example = new(s.job.IDs.Last())
+		s.Example = new(s.req.IDs.Last())
 	}
 	if id.HasID {
 		s.addToCensus(ctx, e)
@@ -176,7 +184,7 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 	default:
 		story.Copies++
 		// Whatever follows a recent message is recent too. Producers set the timestamps, and restore keeps the old one.
-		if e.Timestamp < 0 || e.Offset >= s.job.Topic.Ranges[e.Partition].Start {
+		if e.Timestamp < 0 || e.Offset >= s.req.Topic.Ranges[e.Partition].Start {
 			s.recent[story]++
 		}
 	}
@@ -194,7 +202,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 	story, room := s.stories[l.ID.Typed], maxListed
 	story.Skipped++
 	story.addDecisions(l)
-	if l.IsOpen && v == restore.Stored && s.job.Show != nil {
+	if l.IsOpen && v == restore.Stored && s.canRestore {
 		story.closing = s.commands.Restore + " --close-stored"
 	}
 	hasSameID := identityOf(l.Rule) == s.Identity // as its original

@@ -11,27 +11,27 @@ const (
 )
 
 // deletionOf must be called after c has seen the topic.
-func (j *Job) deletionOf(c *chooser, l *Letter, m message) Deletion {
-	if j.isExpired(l) {
+func (req Request) deletionOf(c *chooser, l *Letter, m message) Deletion {
+	if req.isExpired(l) {
 		return Deleted
 	}
 	// Without its id under the rule that has skipped it, the original was not looked for.
-	isTraced := len(m.ruleIDs) > 0 && (!j.OnlyConflicts || identityOf(l.Rule) == j.By.Parts)
-	if l.IsLost || !isTraced || c.hasFirstCopy(m) || l.FirstPartition < 0 || int(l.FirstPartition) >= len(j.Topic.Ranges) {
+	isTraced := len(m.ruleIDs) > 0 && (!req.OnlyConflicts || identityOf(l.Rule) == req.By.Parts)
+	if l.IsLost || !isTraced || c.hasFirstCopy(m) || l.FirstPartition < 0 || int(l.FirstPartition) >= len(req.Topic.Ranges) {
 		return NotDeleted
 	}
-	log := j.Topic.Ranges[l.FirstPartition]
+	log := req.Topic.Ranges[l.FirstPartition]
 	// A letter names no offset if it was sent together with its original. If older messages are left, retention is not the cause.
 	oldest, isDated := c.originals.oldest[l.FirstPartition]
 	isCutOff := l.FirstOffset < 0 && (!isDated || oldest >= m.timestamp)
-	if isCutOff || j.Topic.Compacted() && l.FirstOffset < log.End {
+	if isCutOff || req.Topic.Compacted() && l.FirstOffset < log.End {
 		return ProbablyDeleted
 	}
 	return NotDeleted
 }
 
 // isExpired reports whether a letter names an offset that Kafka has deleted.
-func (j *Job) isExpired(l *Letter) bool {
-	isNamed := l.FirstOffset >= 0 && l.FirstPartition >= 0 && int(l.FirstPartition) < len(j.Topic.Ranges)
-	return isNamed && l.FirstOffset < j.Topic.Ranges[l.FirstPartition].LogStart
+func (req Request) isExpired(l *Letter) bool {
+	isNamed := l.FirstOffset >= 0 && l.FirstPartition >= 0 && int(l.FirstPartition) < len(req.Topic.Ranges)
+	return isNamed && l.FirstOffset < req.Topic.Ranges[l.FirstPartition].LogStart
 }

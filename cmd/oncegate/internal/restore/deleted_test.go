@@ -24,14 +24,14 @@ func TestOnlyRetentionAndCompactionDeleteAnOriginal(t *testing.T) {
 		{"compact", 0, 15, after, ProbablyDeleted},
 		{"compact", 0, 20, after, NotDeleted},
 	} {
-		job := Job{Topic: &audit.Topic{Cleanup: c.cleanup, Ranges: []audit.Range{{LogStart: c.logStart, Start: c.logStart, End: 20}}}}
-		chooser := job.newChooser()
+		req := Request{Topic: &audit.Topic{Cleanup: c.cleanup, Ranges: []audit.Range{{LogStart: c.logStart, Start: c.logStart, End: 20}}}}
+		chooser := req.newChooser()
 		letter := message{ruleIDs: [][2]uint64{{1}}, at: place{0, c.offset}, timestamp: c.sentAt}
 		chooser.expect(letter)
 		first := message{at: place{0, c.logStart}, timestamp: oldest}
 		chooser.stored(first)
-		chooser.originals.noteRead(job.Topic.Ranges, wholeTopic, firstMessages{0: first})
-		if got := job.deletionOf(chooser, &Letter{Letter: deadletter.Letter{FirstOffset: c.offset}}, letter); got != c.want {
+		chooser.originals.noteRead(req.Topic.Ranges, wholeTopic, firstMessages{0: first})
+		if got := req.deletionOf(chooser, &Letter{Letter: deadletter.Letter{FirstOffset: c.offset}}, letter); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 )
 
-// NoLetters is the error of a job that has found no dead letter of its topic.
+// NoLetters is the error of a survey that has found no dead letter of its topic.
 type NoLetters struct {
 	Why string
-	// Mistake means that the job names a wrong topic. Otherwise no rule may have skipped anything.
+	// Mistake means that the request names a wrong topic. Otherwise no rule may have skipped anything.
 	Mistake bool
 }
 
@@ -23,16 +23,16 @@ func (e *NoLetters) Error() string { return e.Why }
 
 // explainNoLetters returns a *NoLetters, unless the topics can't be read. foreign is the number of messages in
 // the dead-letter topic.
-func (j *Job) explainNoLetters(ctx context.Context, foreign int) error {
-	letters, topic := j.Letters.Name, j.Topic.Name
-	others, err := sourcesOf(ctx, j.allLetters)
+func (req Request) explainNoLetters(ctx context.Context, foreign int) error {
+	letters, topic := req.Letters.Name, req.Topic.Name
+	others, err := sourcesOf(ctx, req.allLetters())
 	if err != nil {
 		return err
 	}
 	if len(others) > 0 {
 		return &NoLetters{Why: fmt.Sprintf("%s has no dead letter of %s, but some of %s", letters, topic, printable.Text(strings.Join(others, ", ")))}
 	}
-	swapped, err := sourcesOf(ctx, j.Topic)
+	swapped, err := sourcesOf(ctx, req.Topic)
 	switch {
 	case err != nil:
 		return err

@@ -21,12 +21,12 @@ type PartDiffer struct {
 	Count int
 }
 
-func (j *Job) overviewOf(ctx context.Context, letters *shown) Overview {
+func (req Request) overviewOf(ctx context.Context, letters *shown) Overview {
 	o := Overview{Waiting: len(letters.isListed)}
 	compared := slices.DeleteFunc(slices.Clone(letters.conflicts), func(one *Conflict) bool { return one.Stored == nil })
 	o.Compared = len(compared)
-	reader := identity.Reader{Registry: j.Rule.Registry, Topic: j.Topic.Name}
-	compare, _ := identity.Of(j.Rule.Compare) // each letter was read with it
+	reader := identity.Reader{Registry: req.Rule.Registry, Topic: req.Topic.Name}
+	compare, _ := identity.Of(req.Rule.Compare) // each letter was read with it
 	for _, name := range compare.Parts() {
 		part, err := identity.Of(name)
 		if err != nil {

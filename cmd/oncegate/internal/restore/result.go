@@ -1,6 +1,10 @@
 package restore
 
-import "github.com/oncegate/oncegate/internal/audit/idtext"
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/audit/idtext"
+)
 
 // Result counts the messages of the dead-letter topic.
 type Result struct {
@@ -10,7 +14,7 @@ type Result struct {
 	Known       int   // the topic or an earlier letter has their id
 	Respelt     int   // those of Known that the proxy takes for conflicts, since a number is written in another way
 	Different   int   // those of Known that equal no message in the topic
-	Undecided   int   // those of Different that a rule with the job's own identity has left out
+	Undecided   int   // those of Different that a rule with the request's own identity has left out
 	Overtaken   int   // those of Known that came after a letter which is put back for their record key, on a compacted topic
 	Outdated    int   // the topic is compacted, and their record key may have a later message
 	Orphaned    int   // conflicts are put back, and the topic lacks their original, or the two can't be compared
@@ -34,9 +38,12 @@ type Result struct {
 	Apart    []string // if Show has got any: the parts that tell some repeats from their originals
 
 	Unseen   []string // the parts of the rule's compare= that no message has
-	NoLetter []string // those of the job's IDs that no selected letter has
+	NoLetter []string // those of the request's IDs that no selected letter has
 	// Similar has the ids that the user may have meant by each of NoLetter.
 	Similar map[string][]idtext.Spelling
+	Unread  Unread
+
+	putBack places // the conflicts among Restored
 }
 
 // letters returns how many letters were selected.
@@ -56,8 +63,36 @@ func (r *Result) addLost(l *Letter) {
 	r.Lost++
 }
 
-// countLeftOut counts a letter that is not put back.
-func (j *Job) countLeftOut(r *Result, c *chooser, chosen choice, l *Letter, m message) {
+func (r *Result) addRestored(req Request, l *Letter, m message) {
+	r.Restored++
+	if req.OnlyConflicts || l.MarkedConflict {
+		r.putBack[l.At] = true
+	}
+	if l.IsLost {
+		r.Replacing++
+	}
+	if req.By != nil && !m.hasID() {
+		r.WithoutID++
+	}
+}
+
+// addLacking adds the ids that have no letter, and the letters that Kafka has deleted.
+func (r *Result) addLacking(req Request, hasLetter map[string]bool) {
+	if req.IDs != nil {
+		r.NoLetter = slices.DeleteFunc(slices.Clone(req.IDs.Typed), func(id string) bool { return hasLetter[id] })
+		r.Similar = make(map[string][]idtext.Spelling)
+		for _, id := range r.NoLetter {
+			r.Similar[id] = req.IDs.Similar(id)
+		}
+	}
+	r.Deleted = req.Letters.Moved()
+	for _, log := range req.Letters.Ranges {
+		r.Deleted += log.LogStart
+	}
+}
+
+// addLeftOut counts a letter that is not put back.
+func (r *Result) addLeftOut(req Request, c *chooser, chosen choice, l *Letter, m message) {
 	switch chosen {
 	case overtaken:
 		r.Overtaken++
@@ -69,7 +104,7 @@ func (j *Job) countLeftOut(r *Result, c *chooser, chosen choice, l *Letter, m me
 		}
 		if c.differs(m) {
 			r.Different++
-			if identityOf(l.Rule) == j.By.Parts {
+			if identityOf(l.Rule) == req.By.Parts {
 				r.Undecided++
 			}
 		}
@@ -87,12 +122,12 @@ func (j *Job) countLeftOut(r *Result, c *chooser, chosen choice, l *Letter, m me
 		r.TooOld++
 	case orphaned:
 		r.Orphaned++
-		if j.OnlyConflicts && j.hasOtherIdentity(l) && !j.isExpired(l) {
+		if req.OnlyConflicts && req.hasOtherIdentity(l) && !req.isExpired(l) {
 			r.OtherID++
 		}
 		if l.MarkedConflict {
 			r.Noted++
-		} else if j.isExpired(l) {
+		} else if req.isExpired(l) {
 			r.Harmless++
 		}
 	}

@@ -22,7 +22,9 @@ type Sieve struct {
 	// sorts them.
 	Left []audit.Place
 
-	job       *Job
+	req       Request
+	digests   *digester
+	progress  Progress
 	waiting   []sifted
 	originals stretches
 	// A letter names no offset if it was sent together with its original. These are their originals' partitions, and their times.
@@ -36,15 +38,19 @@ type sifted struct {
 	isRepeat bool
 }
 
-// NewSieve takes a job with OnlyConflicts, whose topic was opened after its letters.
-func NewSieve(j *Job) *Sieve { return &Sieve{job: j, partitions: make(map[int32]bool), first: never} }
+// NewSieve needs a request with OnlyConflicts, whose topic was opened after its letters.
+func (s *Survey) NewSieve() *Sieve { return newSieve(&digester{Request: s.req}, s.letters.progress) }
+
+func newSieve(digests *digester, progress Progress) *Sieve {
+	return &Sieve{req: digests.Request, digests: digests, progress: progress, partitions: make(map[int32]bool), first: never}
+}
 
 // Waiting returns how many letters wait for Sift.
 func (s *Sieve) Waiting() int { return len(s.waiting) }
 
 // Add takes some unmarked letters.
 func (s *Sieve) Add(ctx context.Context, letters []Letter) error {
-	read, err := s.job.read(ctx, recordsOf(letters))
+	read, err := s.digests.read(ctx, recordsOf(letters))
 	for i := range read {
 		s.add(&letters[i], read[i])
 	}
@@ -53,7 +59,7 @@ func (s *Sieve) Add(ctx context.Context, letters []Letter) error {
 
 func (s *Sieve) add(l *Letter, m message) {
 	switch {
-	case s.job.isExpired(l):
+	case s.req.isExpired(l):
 		return
 	case !m.isComparable():
 		s.Left = append(s.Left, l.At)
@@ -78,7 +84,7 @@ func (s *Sieve) Sift(ctx context.Context) error {
 		return err
 	}
 	slices.SortFunc(s.waiting, func(a, b sifted) int { return cmp.Compare(a.digest, b.digest) })
-	err := s.job.eachBatch(ctx, s.originals.of(s.job.Topic.FromStart()), func(b *audit.Batch) error {
+	err := s.progress.eachBatch(ctx, s.originals.of(s.req.Topic.FromStart()), func(b *audit.Batch) error {
 		if b.Aborted || b.Open {
 			return nil
 		}
@@ -86,7 +92,7 @@ func (s *Sieve) Sift(ctx context.Context) error {
 		for i := range b.Entries {
 			all[i] = b.Entries[i].Record()
 		}
-		read, err := s.job.read(ctx, all)
+		read, err := s.digests.read(ctx, all)
 		for _, m := range read {
 			s.noteStored(exactDigest(m))
 		}
@@ -112,11 +118,11 @@ func (s *Sieve) addOriginalsByTime(ctx context.Context) error {
 	if len(s.partitions) == 0 {
 		return nil
 	}
-	from, err := s.job.Topic.Since(ctx, s.first-around)
+	from, err := s.req.Topic.Since(ctx, s.first-around)
 	if err != nil {
 		return err
 	}
-	after, err := s.job.Topic.Since(ctx, s.last+around)
+	after, err := s.req.Topic.Since(ctx, s.last+around)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,6 @@ package restore
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/ids/fields"
@@ -21,11 +20,13 @@ type study struct {
 	sampledBytes int // of the repeats' originals
 }
 
-// guessShown adds a letter to those that are likely to be shown.
-func (j *Job) guessShown(guess *shown, l *Letter, m message) {
+// guessShown saves a second reading of the topic. Which letters are shown is known only after the first one, but their originals
+// and twins pass by during it. So it notes the likely ones: the open conflicts, and a sample of repeats. A wrong guess costs only
+// time, since show checks it.
+func (cp *comparison) guessShown(guess *shown, l *Letter, m message) {
 	switch {
-	case j.Show == nil:
-	case l.IsOpen && (j.named == nil || isIn(j.named, l.At)):
+	case cp.Show == nil:
+	case l.IsOpen && (cp.named == nil || isIn(cp.named, l.At)):
 		guess.addConflict(l, m)
 	case !l.MarkedConflict && m.decided == "":
 		guess.addRepeat(l, m)
@@ -33,7 +34,7 @@ func (j *Job) guessShown(guess *shown, l *Letter, m message) {
 }
 
 // newStudy returns nil if there is no conflict to show.
-func (j *Job) newStudy(ctx context.Context, c *chooser, letters *shown) (s *study, err error) {
+func (cp *comparison) newStudy(ctx context.Context, c *chooser, letters *shown) (s *study, err error) {
 	if len(letters.conflicts) == 0 {
 		return nil, nil
 	}
@@ -46,41 +47,53 @@ func (j *Job) newStudy(ctx context.Context, c *chooser, letters *shown) (s *stud
 			s.byID[one.read.ruleIDs[0]] = append(s.byID[one.read.ruleIDs[0]], one)
 		}
 	}
-	if s.twins, err = j.newTwinSearch(s.conflicts); err != nil {
+	if s.twins, err = newTwinSearch(cp.Request, cp.letters.losses, s.conflicts); err != nil {
 		return nil, err
 	}
-	return s, j.searchLetters(ctx, s.twins)
+	if err := cp.letters.searchLetters(ctx, s.twins); err != nil {
+		return nil, err
+	}
+	return s, cp.letters.expectLosses(ctx, s.twins.earliest)
 }
 
-// searchLetters gives a search all marked letters, whatever the job selects. And any repeat since its first conflict can show that
-// the log has gone back.
-func (j *Job) searchLetters(ctx context.Context, twins *twinSearch) error {
-	marked, err := j.markedIn(ctx, j.allLetters)
+// searchLetters gives a search all marked letters, whatever the request selects.
+func (lr *letterReader) searchLetters(ctx context.Context, twins *twinSearch) error {
+	marked, err := lr.marked(ctx)
 	if err != nil {
 		return err
 	}
-	all := *j
-	all.IDs, all.Since, all.selects = nil, time.Time{}, func(l *Letter) bool { return l.MarkedConflict }
-	_, err = all.eachLetter(ctx, marked, nil, func(l *Letter, m message) error {
-		j.losses.Expect(ctx, l)
-		return twins.seeLetter(ctx, l, m)
-	})
-	if err != nil {
-		return err
-	}
-	recent, err := j.allLetters.Since(ctx, twins.earliest)
-	if err != nil {
-		return err
-	}
-	all.selects = func(l *Letter) bool {
-		const maxPlaces = 100_000 // limits the memory; an offset beyond the end of the log needs none
-		if l.Time >= twins.earliest && (len(j.losses.named) < maxPlaces || j.losses.isBeyondEnd(l)) {
-			j.losses.Expect(ctx, l)
+	return lr.progress.eachBatch(ctx, marked, func(b *audit.Batch) error {
+		var letters []Letter
+		for i := range b.Entries {
+			if l, ok := lr.letterOf(b, &b.Entries[i]); ok && l.MarkedConflict {
+				letters = append(letters, l)
+			}
 		}
-		return false
+		read, err := lr.readLetters(ctx, letters)
+		for i := 0; err == nil && i < len(letters); i++ {
+			lr.losses.Expect(ctx, &letters[i])
+			err = twins.seeLetter(ctx, &letters[i], read[i])
+		}
+		return err
+	})
+}
+
+// expectLosses looks at all letters from a time on, whatever the request selects. Any repeat can show that the log has gone back.
+func (lr *letterReader) expectLosses(ctx context.Context, since int64) error {
+	const maxPlaces = 100_000 // limits the memory; an offset beyond the end of the log needs none
+	recent, err := lr.allLetters().Since(ctx, since)
+	if err != nil {
+		return err
 	}
-	_, err = all.eachLetter(ctx, recent, nil, nil)
-	return err
+	return lr.progress.eachBatch(ctx, recent, func(b *audit.Batch) error {
+		for i := range b.Entries {
+			l, ok := lr.letterOf(b, &b.Entries[i])
+			if ok && l.Time >= since && (len(lr.losses.named) < maxPlaces || lr.losses.isBeyondEnd(&l)) {
+				lr.losses.Expect(ctx, &l)
+			}
+		}
+		return nil
+	})
 }
 
 // seeOriginal takes each committed message that may have the id of a letter.
@@ -122,14 +135,17 @@ func (s *study) findings(conflicts []*Conflict) (found []*Conflict) {
 
 // show passes each conflict to Show, with its original and its evidence. It returns the parts that tell some repeats from their
 // originals. If the rule has a wrong id, the right one is among them.
-func (j *Job) show(ctx context.Context, c *chooser, letters *shown) (apart []string, err error) {
+func (cp *comparison) show(ctx context.Context, c *chooser, letters *shown) (apart []string, err error) {
 	if len(letters.conflicts) == 0 {
 		return nil, nil
 	}
-	s := j.study
+	s := cp.study
 	found := s.findings(letters.conflicts)
 	if found == nil {
-		if s, err = j.studyAgain(ctx, c, letters); err != nil {
+		if s, err = cp.newStudy(ctx, c, letters); err != nil {
+			return nil, err
+		}
+		if err := cp.topic.readAgain(ctx, s); err != nil {
 			return nil, err
 		}
 		found = letters.conflicts
@@ -141,34 +157,23 @@ func (j *Job) show(ctx context.Context, c *chooser, letters *shown) (apart []str
 			one.Stored = nil
 		}
 	}
-	if j.BeforeShow != nil {
-		j.BeforeShow(j.overviewOf(ctx, letters))
+	if cp.BeforeShow != nil {
+		cp.BeforeShow(cp.overviewOf(ctx, letters))
 	}
 	for _, one := range letters.conflicts {
-		if err := j.Show(one); err != nil {
+		if err := cp.Show(one); err != nil {
 			return nil, err
 		}
 	}
-	return j.partsApart(ctx, c, s.repeats), nil
+	return cp.partsApart(ctx, c, s.repeats), nil
 }
 
-// studyAgain reads the topic once more.
-func (j *Job) studyAgain(ctx context.Context, c *chooser, letters *shown) (*study, error) {
-	s, err := j.newStudy(ctx, c, letters)
-	if err != nil {
-		return nil, err
-	}
-	again := *j
-	again.OnStored = nil
-	return s, again.eachStored(ctx, j.reach, newChooser(false, false), s, func(*audit.Entry) {})
-}
-
-func (j *Job) partsApart(ctx context.Context, c *chooser, repeats []*Conflict) (parts []string) {
+func (cp *comparison) partsApart(ctx context.Context, c *chooser, repeats []*Conflict) (parts []string) {
 	for _, one := range repeats {
 		if one.Stored == nil || !c.isStored[one.read.id] || !c.hasOriginal(one.read) {
 			continue
 		}
-		reader := identity.Reader{Registry: j.Rule.Registry, Topic: j.Topic.Name}
+		reader := identity.Reader{Registry: cp.Rule.Registry, Topic: cp.Topic.Name}
 		original, _ := fields.OutlineOf(ctx, &reader, one.Stored) // after an error, no field is named
 		repeat, _ := fields.OutlineOf(ctx, &reader, &one.Record)
 		parts = append(parts, original.Apart(repeat)...)

@@ -15,7 +15,8 @@ import (
 
 // twinSearch fills in the Evidence of some conflicts.
 type twinSearch struct {
-	job         *Job
+	req         Request
+	losses      *Losses
 	by, compare *identity.Identity
 	ids         *idtext.Reader
 	byValues    map[uint64]*equals
@@ -31,21 +32,21 @@ type equals struct {
 	letters   []Twin      // the first few marked ones with these values, each of another conflict
 }
 
-func (j *Job) newTwinSearch(all []*Conflict) (s *twinSearch, err error) {
+func newTwinSearch(req Request, losses *Losses, all []*Conflict) (s *twinSearch, err error) {
 	all = slices.SortedFunc(slices.Values(all), func(a, b *Conflict) int { return cmp.Compare(a.Later.since, b.Later.since) })
-	s = &twinSearch{job: j, byValues: make(map[uint64]*equals), reached: make(map[int32]int64), earliest: all[0].Later.since}
+	s = &twinSearch{req: req, losses: losses, byValues: make(map[uint64]*equals), reached: make(map[int32]int64), earliest: all[0].Later.since}
 	for _, c := range all {
 		group := cmp.Or(s.byValues[c.read.values], new(equals))
 		group.conflicts = append(group.conflicts, c)
 		s.byValues[c.read.values] = group
 	}
-	if s.by, err = identity.Of(j.Rule.Parts); err != nil {
+	if s.by, err = identity.Of(req.Rule.Parts); err != nil {
 		return nil, err
 	}
-	if s.compare, err = identity.Of(j.Rule.Compare); err != nil {
+	if s.compare, err = identity.Of(req.Rule.Compare); err != nil {
 		return nil, err
 	}
-	s.ids, err = idtext.NewReader(s.by.Parts(), j.Topic.Name, j.Rule.Registry)
+	s.ids, err = idtext.NewReader(s.by.Parts(), req.Topic.Name, req.Rule.Registry)
 	return s, err
 }
 
@@ -78,13 +79,13 @@ func (s *twinSearch) see(ctx context.Context, e *audit.Entry) error {
 	at := max(s.reached[e.Partition], e.Timestamp)
 	s.reached[e.Partition] = at
 	if e.Timestamp < 0 {
-		at = s.job.Now.UnixMilli()
+		at = s.req.Now.UnixMilli()
 	}
 	if e.Aborted || at < s.earliest-clockSkew {
 		return nil
 	}
 	record := e.Record()
-	reader := identity.Reader{Registry: s.job.Rule.Registry, Topic: s.job.Topic.Name}
+	reader := identity.Reader{Registry: s.req.Rule.Registry, Topic: s.req.Topic.Name}
 	values, err := reader.ReadByValue(ctx, s.compare, &record)
 	if err != nil || values.Bytes == nil {
 		s.unread = max(s.unread, at)
@@ -141,8 +142,8 @@ func (s *twinSearch) comparesID() bool {
 
 // isWholeFor reports whether each message since a conflict was seen.
 func (s *twinSearch) isWholeFor(c *Conflict, oldest map[int32]int64) bool {
-	topic := s.job.Topic
-	hasLost := s.job.losses.hasAny || len(topic.Ranges) == 0
+	topic := s.req.Topic
+	hasLost := s.losses.hasAny || len(topic.Ranges) == 0
 	if topic.Compacted() || topic.Moved() > 0 || hasLost || !c.read.isComparable() || s.unread >= c.Later.since {
 		return false
 	}

@@ -53,7 +53,7 @@ const (
 	maxRepeatBytes = 4 << 20
 )
 
-// shown has the letters that Job.Show needs.
+// shown has the letters that Listener.Show needs.
 type shown struct {
 	conflicts []*Conflict
 	isListed  map[ledger.Key]bool // also those beyond the limits
@@ -63,8 +63,8 @@ type shown struct {
 	conflictBytes, repeatBytes int
 }
 
-func (j *Job) newShown() *shown {
-	return &shown{isListed: make(map[ledger.Key]bool), isLimited: j.IDs == nil && j.named == nil}
+func (cp *comparison) newShown() *shown {
+	return &shown{isListed: make(map[ledger.Key]bool), isLimited: cp.IDs == nil && cp.named == nil}
 }
 
 // addConflict returns nil unless the letter is its conflict's first, and is shown.
@@ -104,7 +104,9 @@ func newConflict(l *Letter, m message) *Conflict {
 	return c
 }
 
-func (j *Job) newWaiting() *waiting { return &waiting{j.newShown(), make(map[ledger.Key]audit.Place)} }
+func (cp *comparison) newWaiting() *waiting {
+	return &waiting{cp.newShown(), make(map[ledger.Key]audit.Place)}
+}
 
 // judge sets a letter's IsSettled and Waits. c must have seen the topic, and chosen nothing.
 func (w *waiting) judge(c *chooser, l *Letter, m message) {
@@ -116,15 +118,15 @@ func (w *waiting) judge(c *chooser, l *Letter, m message) {
 }
 
 // note judges a letter, and keeps it if Show needs it.
-func (w *waiting) note(j *Job, c *chooser, l *Letter, m message) {
+func (w *waiting) note(cp *comparison, c *chooser, l *Letter, m message) {
 	w.judge(c, l, m)
 	c.leaveIfOutdated(m)
 	switch {
-	case j.Show == nil, m.isPlain:
+	case cp.Show == nil, m.isPlain:
 	case l.Waits:
 		if one := w.addConflict(l, m); one != nil {
 			one.HasOriginal = c.hasOriginal(m)
-			one.Obstacle = j.obstacleOf(c, l, m, deadletter.Stored)
+			one.Obstacle = cp.obstacleOf(c, l, m, deadletter.Stored)
 		}
 	case c.has(m) && !l.MarkedConflict && m.decided == "":
 		w.addRepeat(l, m)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestLargeLettersAreShownWithinALimitOfBytes(t *testing.T) {
-	s, l := new(Job).newShown(), Letter{}
+	s, l := new(comparison).newShown(), Letter{}
 	l.Value = make([]byte, 1<<20)
 	for i := range uint64(100) {
 		l.Standing.Key = ledger.Key{i}

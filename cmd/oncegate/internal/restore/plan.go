@@ -10,7 +10,7 @@ import (
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
 
-// This file carries out a person's decision about some letters.
+// This file judges the letters that a person has decided about.
 
 // Obstacle says why a letter is left as it is. It is the rest of a sentence about that letter.
 type Obstacle string
@@ -27,90 +27,85 @@ const (
 	isUnmarked   Obstacle = "has no original to compare it with, and its mark says that it is a repeat"
 )
 
-// Decided is the result of Decide.
-type Decided struct {
+// Plan is what follows from a decision. Writer.CarryOut does it.
+type Plan struct {
 	Named    []*Conflict // one letter of each conflict. The decision holds for those without an Obstacle
 	Restored int
 	Passed   int  // letters in ranges that are no conflicts
 	Closed   int  // open conflicts that the topic had already
 	IsUnsure bool // a conflict stays out that was to be put back
+	Unread   Unread
+
+	outcome deadletter.Outcome
+	decided []*Conflict // those of Named without an Obstacle
+	found   places      // a letter of each of Closed
 }
 
-// Decide puts back, dismisses or reopens the conflicts in some spans, and closes the open ones that it sees in the topic. Without
-// spans, it looks for all of these. The job needs OnlyConflicts, Inbox and ReadDecisions.
-// If a span names no conflict, nothing is written.
-func (j *Job) Decide(ctx context.Context, spans []Span, outcome deadletter.Outcome) (done Decided, err error) {
-	j.named = spans
-	c := j.newChooser()
-	part, err := j.lettersToDecide(ctx)
+// Plan plans to put back, dismiss or reopen the conflicts in some spans, and to close the open ones that it sees in the topic.
+// Without spans, it looks for all of these. It fails if a span names no conflict. It needs ForConflicts and ReadDecisions.
+func (s *Survey) Plan(ctx context.Context, spans []Span, outcome deadletter.Outcome, listener Listener) (*Plan, error) {
+	cp := s.newComparison(listener)
+	cp.named = spans
+	part, err := cp.lettersToDecide(ctx)
 	if err != nil {
-		return done, err
+		return nil, err
 	}
-	if _, err := j.surveyLetters(ctx, part, c, func(l *Letter) bool { return l.IsOpen && spans == nil || isIn(spans, l.At) }); err != nil {
-		return done, err
+	if _, err := cp.expectLetters(ctx, part, func(l *Letter) bool { return l.IsOpen && spans == nil || isIn(spans, l.At) }); err != nil {
+		return nil, err
 	}
-	if err := j.readTopic(ctx, c); err != nil {
-		return done, err
+	if err := cp.readTopic(ctx); err != nil {
+		return nil, err
 	}
-	done, found, err := j.plan(ctx, part, c, outcome)
+	plan, err := cp.judgeNamed(ctx, part, outcome)
 	if err != nil {
-		return Decided{}, err
+		return nil, err
 	}
-	if j.Show != nil {
+	plan.complete()
+	if listener.Show != nil {
 		needsNone := func(one *Conflict) bool { return !one.Waits || one.Obstacle != "" }
-		if _, err := j.show(ctx, c, &shown{conflicts: slices.DeleteFunc(slices.Clone(done.Named), needsNone)}); err != nil {
-			return done, err
-		}
+		_, err = cp.show(ctx, cp.chooser, &shown{conflicts: slices.DeleteFunc(slices.Clone(plan.Named), needsNone)})
 	}
-	decided := make(places)
-	var messages []deadletter.Message
-	for _, one := range done.Named {
+	return plan, err
+}
+
+// complete sets what follows from Named and found.
+func (p *Plan) complete() {
+	for _, one := range p.Named {
 		switch one.Obstacle {
 		case "":
-			decided[one.At] = true
-			messages = append(messages, deadletter.Message{Record: one.Record, Partition: one.Partition})
+			p.decided = append(p.decided, one)
 		case isThere, wasStored:
 		default:
-			done.IsUnsure = outcome == deadletter.Stored
+			p.IsUnsure = p.outcome == deadletter.Stored
 		}
 	}
-	// The messages go first. If the run ends between the two writes, the next one finds them in the topic.
-	if outcome == deadletter.Stored {
-		if err := j.Send(messages); err != nil {
-			return done, fmt.Errorf("writing to %s: %w", j.Topic.Name, err)
-		}
-		done.Restored = len(messages)
+	if p.outcome == deadletter.Stored {
+		p.Restored = len(p.decided)
 	}
-	if err := j.record(ctx, decided, outcome, false); err != nil {
-		return done, err
-	}
-	if err := j.record(ctx, found, deadletter.Stored, true); err != nil {
-		return done, err
-	}
-	done.Closed = len(found)
-	return done, nil
+	p.Closed = len(p.found)
 }
 
 // lettersToDecide selects the named letters, and the marked ones, which may be open. But before a last value is put back, any
 // letter may show that it is only the retry of an outdated one.
-func (j *Job) lettersToDecide(ctx context.Context) (*audit.Topic, error) {
-	if j.keepsLastValues() && j.named != nil {
-		return j.Letters, nil
+func (cp *comparison) lettersToDecide(ctx context.Context) (*audit.Topic, error) {
+	if cp.keepsLastValues() && cp.named != nil {
+		return cp.Letters, nil
 	}
-	j.selects = func(l *Letter) bool { return l.MarkedConflict || isIn(j.named, l.At) }
-	if _, err := j.markedIn(ctx, j.allLetters); err != nil {
+	cp.letters.selects = func(l *Letter) bool { return l.MarkedConflict || isIn(cp.named, l.At) }
+	if _, err := cp.letters.marked(ctx); err != nil {
 		return nil, err
 	}
-	return slices.Concat(j.Index.of(j.Topic.Name).marked, j.named).of(j.allLetters), nil
+	return slices.Concat(cp.letters.index.of(cp.Topic.Name).marked, cp.named).of(cp.allLetters()), nil
 }
 
-// plan judges the named letters. found has a letter of each open conflict that the topic has.
-func (j *Job) plan(ctx context.Context, part *audit.Topic, c *chooser, outcome deadletter.Outcome) (done Decided, found places, err error) {
-	spans := j.named
-	before, w := c.clone(), j.newWaiting()
+// judgeNamed judges the named letters, and finds the open conflicts that the topic has.
+func (cp *comparison) judgeNamed(ctx context.Context, part *audit.Topic, outcome deadletter.Outcome) (*Plan, error) {
+	c, spans := cp.chooser, cp.named
+	plan := &Plan{Unread: cp.topic.unread, outcome: outcome, found: make(places)}
+	before, w := c.clone(), cp.newWaiting()
 	named := make(map[ledger.Key]*Conflict)
 	empty := slices.Clone(spans)
-	_, err = j.eachLetter(ctx, part, c, func(l *Letter, m message) error {
+	_, err := cp.letters.each(ctx, part, c, func(l *Letter, m message) error {
 		w.judge(before, l, m)
 		c.leaveIfOutdated(m)
 		if !isIn(spans, l.At) {
@@ -119,25 +114,25 @@ func (j *Job) plan(ctx context.Context, part *audit.Topic, c *chooser, outcome d
 		empty = slices.DeleteFunc(empty, func(s Span) bool { return s.has(l.At) })
 		isSingle := slices.Contains(spans, Span{l.At, l.At.Offset})
 		// What a wrong id has skipped need not be a conflict. But if it was sent again, there must be a way to keep it out.
-		mayDismiss := isSingle && outcome == deadletter.Dismissed && j.hasOtherIdentity(l)
+		mayDismiss := isSingle && outcome == deadletter.Dismissed && cp.hasOtherIdentity(l)
 		if why := whyNoConflict(before, l, m); why != "" && !mayDismiss {
 			if isSingle {
 				return fmt.Errorf("dead letter %v %s; nothing was written", l.At, why)
 			}
-			done.Passed++
+			plan.Passed++
 			return nil
 		}
 		one := named[l.Standing.Key]
 		if one == nil {
 			one = new(Conflict)
 			named[l.Standing.Key] = one
-			done.Named = append(done.Named, one)
+			plan.Named = append(plan.Named, one)
 		} else if !one.IsSettled || l.IsSettled || outcome == deadletter.Reopened {
 			return nil // a retry counts only if it has opened the conflict again
 		}
 		*one = *newConflict(l, m)
 		one.HasOriginal = c.hasOriginal(m)
-		one.Obstacle = j.obstacleOf(c, l, m, outcome)
+		one.Obstacle = cp.obstacleOf(c, l, m, outcome)
 		if one.Obstacle == notDismissed && isSingle && l.IsSettled { // Kafka may have deleted its copy before anybody read that
 			one.Obstacle = ""
 		}
@@ -147,13 +142,12 @@ func (j *Job) plan(ctx context.Context, part *audit.Topic, c *chooser, outcome d
 		return nil
 	})
 	if err == nil && len(empty) > 0 {
-		err = fmt.Errorf("%s has no dead letter of %s at %v; nothing was written", j.Letters.Name, j.Topic.Name, empty[0])
+		err = fmt.Errorf("%s has no dead letter of %s at %v; nothing was written", cp.Letters.Name, cp.Topic.Name, empty[0])
 	}
-	found = make(places)
 	for _, at := range w.found {
-		found[at] = true
+		plan.found[at] = true
 	}
-	return done, found, err
+	return plan, err
 }
 
 // whyNoConflict returns nothing for a letter that is marked, decided, or differs from its original.
@@ -168,7 +162,7 @@ func whyNoConflict(c *chooser, l *Letter, m message) Obstacle {
 }
 
 // obstacleOf returns what speaks against a decision about a conflict, or nothing.
-func (j *Job) obstacleOf(c *chooser, l *Letter, m message, outcome deadletter.Outcome) Obstacle {
+func (req Request) obstacleOf(c *chooser, l *Letter, m message, outcome deadletter.Outcome) Obstacle {
 	switch {
 	case c.has(m):
 		return isThere
@@ -182,7 +176,7 @@ func (j *Job) obstacleOf(c *chooser, l *Letter, m message, outcome deadletter.Ou
 		return wasStored
 	case outcome == deadletter.Dismissed:
 		return ""
-	case !j.hasPartition(l):
+	case !req.hasPartition(l):
 		return isMisplaced
 	case !m.isComparable():
 		return isUnreadable

@@ -1,0 +1,170 @@
+package restore
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+)
+
+// digester turns the records of both topics into messages for the chooser. Ids are read as a rule reads them.
+type digester struct {
+	Request
+	rules map[string]*records.Identity // by Letter.Rule; nil for one that can't be read
+	seen  identity.PartSet             // the parts of Rule.Compare that a message has
+}
+
+// read returns what the chooser needs of some records.
+func (d *digester) read(ctx context.Context, all []identity.Record) ([]message, error) {
+	read := make([]message, len(all))
+	if d.By == nil || len(all) == 0 {
+		return read, nil
+	}
+	for i, r := range all {
+		read[i] = message{recordKey: string(r.Key), timestamp: r.Timestamp}
+	}
+	if err := d.readCompared(ctx, all, read); err != nil || d.OnlyConflicts {
+		return read, err
+	}
+	got, err := records.Assemble(all).ReadKeys(ctx, d.By)
+	if err != nil {
+		return nil, err
+	}
+	plain, err := withoutAgain(ctx, d.By, all, got.Records)
+	if err != nil {
+		return nil, err
+	}
+	for i := range read {
+		read[i].id, read[i].plainID = got.Records[i].Key, plain[i].Key
+		read[i].content = ContentOf(&all[i])
+	}
+	return read, nil
+}
+
+// readCompared sets message.compared for some records. If only conflicts are put back, that is also their id.
+func (d *digester) readCompared(ctx context.Context, all []identity.Record, read []message) error {
+	if d.Rule == nil {
+		return nil
+	}
+	got, err := records.Assemble(all).ReadKeys(ctx, d.Rule)
+	if err != nil {
+		return err
+	}
+	plain, err := withoutAgain(ctx, d.Rule, all, got.Records)
+	if err != nil {
+		return err
+	}
+	d.seen |= got.Compared
+	compare, err := identity.Of(d.Rule.Compare)
+	if err != nil {
+		return err
+	}
+	reader := identity.Reader{Registry: d.Rule.Registry, Topic: d.Rule.Topic}
+	for i, r := range plain {
+		if r.Key == (keys.Key{}) {
+			continue
+		}
+		byValue, err := reader.ReadByValue(ctx, compare, &all[i])
+		if err != nil {
+			return err
+		}
+		if byValue.Bytes == nil { // the registry can't explain its value
+			continue
+		}
+		m := &read[i]
+		m.values = maphash.Bytes(seed, byValue.Bytes)
+		m.compared = [2]uint64{r.Key[0], r.Key[1] ^ m.values}
+		m.spelling = r.Key[1] ^ maphash.Comparable(seed, r.Fine)
+		if d.OnlyConflicts {
+			m.id, m.ruleIDs = m.compared, [][2]uint64{got.Records[i].Key}
+		}
+	}
+	return nil
+}
+
+// unseenParts returns the parts of the rule's compare= that no message has. They are equal in all messages.
+func (d *digester) unseenParts() ([]string, error) {
+	parts, err := identity.Of(d.Rule.Compare)
+	if err != nil {
+		return nil, err
+	}
+	return parts.Without(d.seen), nil
+}
+
+// noteRule prepares the search for a letter's original in a run with --by. The two have the same id under the rule that has
+// skipped the letter, but perhaps not under By. So noteRule adds that rule's identity to d.rules, and readByRules then reads
+// each message's id under it, too. The entry is nil if the identity is invalid, or needs a Schema Registry that is not set.
+func (d *digester) noteRule(rule string) {
+	if _, noted := d.rules[rule]; noted || d.By == nil || d.OnlyConflicts {
+		return
+	}
+	if d.rules == nil {
+		d.rules = make(map[string]*records.Identity)
+	}
+	d.rules[rule] = nil
+	parts, err := identity.Parse(identityOf(rule))
+	if err == nil && (d.By.Registry != nil || !parts.NeedsRegistry()) {
+		id := *d.By
+		id.By = records.ByParts
+		id.Parts = parts.String()
+		d.rules[rule] = &id
+	}
+}
+
+// readByRules returns the ids of some records under each rule.
+func (d *digester) readByRules(ctx context.Context, all []identity.Record) (map[string][]keys.Record, error) {
+	byRule := make(map[string][]keys.Record)
+	for rule, id := range d.rules {
+		if id == nil {
+			continue
+		}
+		got, err := records.Assemble(all).ReadKeys(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		byRule[rule] = got.Records
+	}
+	return byRule, nil
+}
+
+// againHeader gives a message another id, so that its sender can get it past the rule. Then its letter is not missing.
+const againHeader = "oncegate-again"
+
+// withoutAgain takes some records and their ids, and returns the ids that they would have without againHeader.
+func withoutAgain(ctx context.Context, by *records.Identity, all []identity.Record, ids []keys.Record) ([]keys.Record, error) {
+	isAgain := func(h identity.Header) bool { return string(h.Name) == againHeader }
+	if !slices.ContainsFunc(all, func(r identity.Record) bool { return slices.ContainsFunc(r.Headers, isAgain) }) {
+		return ids, nil
+	}
+	all = slices.Clone(all)
+	for i := range all {
+		all[i].Headers = slices.DeleteFunc(slices.Clone(all[i].Headers), isAgain)
+	}
+	got, err := records.Assemble(all).ReadKeys(ctx, by)
+	if err != nil {
+		return nil, err
+	}
+	for i, r := range got.Records {
+		if r.Key == (keys.Key{}) { // the identity names that very header
+			got.Records[i] = ids[i]
+		}
+	}
+	return got.Records, nil
+}
+
+var seed = maphash.MakeSeed()
+
+// ContentOf returns a digest of a message's record key, value and headers. It is valid only in this process.
+func ContentOf(r *identity.Record) uint64 {
+	pair := func(before uint64, a, b []byte) uint64 {
+		return maphash.Comparable(seed, [...]uint64{before, maphash.Bytes(seed, a), maphash.Bytes(seed, b)})
+	}
+	sum := pair(0, r.Key, r.Value)
+	for _, h := range r.Headers {
+		sum = pair(sum, h.Name, h.Value)
+	}
+	return sum
+}
