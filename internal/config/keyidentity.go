@@ -36,7 +36,8 @@ func (r *KeyRule) setIdentity(word string, hasOptions bool) error {
 // lowerKinds returns an identity with the kind of each part in lower case. joins reports whether it has several parts.
 func lowerKinds(word string) (text string, joins bool) {
 	pieces := strings.Split(word, "+")
-	kind := regexp.MustCompile(`(?i)^((header|json|avro|protobuf):|(key|content|record-key|cloudevents|timestamp)$)`)
+	named, bare := identity.WordPatterns()
+	kind := regexp.MustCompile(`(?i)^(` + named + `:|` + bare + `$)`)
 	inHeader := false
 	for i := range pieces {
 		inName := inHeader && strings.EqualFold(pieces[i], "timestamp") // see identity.Parse

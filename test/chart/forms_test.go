@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // The schema takes brokers and rules for keys in the forms that the binary takes, and refuses
@@ -42,6 +43,20 @@ func TestSchemaTakesWhatTheBinaryTakes(t *testing.T) {
 				if chart := pattern.MatchString(text); chart != want || (err == nil) != want {
 					t.Errorf("%s=%q: the chart takes it: %v; the binary says: %v", c.setting, text, chart, err)
 				}
+			}
+		}
+	}
+}
+
+func TestSchemaTakesEachKindOfID(t *testing.T) {
+	t.Parallel()
+	var s schema
+	read(t, chartDir+"values.schema.json", json.Unmarshal, &s)
+	pattern := regexp.MustCompile(s.Properties["gateway"].Properties["idempotencyKeys"].Items.Pattern)
+	for _, k := range identity.Kinds() {
+		for _, rule := range []string{"a " + k.Example() + "+header:b enforce", "a header:b enforce compare=" + k.Example()} {
+			if !pattern.MatchString(rule) {
+				t.Errorf("the chart refuses %q", rule)
 			}
 		}
 	}

@@ -31,8 +31,6 @@ type part struct {
 	kind identity.Kind
 }
 
-var shownKinds = []identity.Kind{identity.KindHeader, identity.KindRecordKey, identity.KindJSON, identity.KindAvro, identity.KindProtobuf, identity.KindCloudEvents}
-
 // NewReader returns a reader for the parts of an identity. It leaves out key and content, which are the whole message.
 func NewReader(parts []string, topic string, registry *identity.Registry) (*Reader, error) {
 	r := &Reader{topic: topic, registry: registry}
@@ -45,10 +43,8 @@ func NewReader(parts []string, topic string, registry *identity.Registry) (*Read
 		if err != nil {
 			return nil, err
 		}
-		for _, kind := range shownKinds {
-			if id.Has(kind) {
-				r.parts = append(r.parts, part{id, kind})
-			}
+		if kind := id.Kinds()[0]; !kind.IsContent() {
+			r.parts = append(r.parts, part{id, kind})
 		}
 	}
 	return r, nil

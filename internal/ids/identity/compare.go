@@ -28,9 +28,6 @@ func (id *Identity) ReadsOtherFormat(other *Identity) bool {
 	return id.Has(formats...) && slices.ContainsFunc(formats, func(k Kind) bool { return other.Has(k) && !id.Has(k) })
 }
 
-// formats are the kinds of parts that name a field of the value.
-var formats = []Kind{KindJSON, KindAvro, KindProtobuf}
-
 // readCompared reads the parts that are compared. It leaves the id in r.out as it is.
 //
 // A part that is missing, null or empty equals only another such part. If a field can't be read, the whole value is

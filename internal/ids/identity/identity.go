@@ -36,32 +36,6 @@ const (
 	MaxSteps = 32 // in one path
 )
 
-// Kind is the kind of a part.
-type Kind uint8
-
-// The kinds of parts.
-const (
-	KindHeader  Kind = iota
-	KindKey          // record key and value, if the record key is not empty
-	KindContent      // record key and value
-	KindRecordKey
-	KindJSON
-	KindAvro
-	KindProtobuf
-	KindCloudEvents
-	KindTimestamp
-)
-
-var words = [...]string{"header", "key", "content", "record-key", "json", "avro", "protobuf", "cloudevents", "timestamp"}
-
-// String returns the word that names the kind in a rule.
-func (k Kind) String() string { return words[k] }
-
-// hasName reports whether a colon and a name or a path follow the kind's word.
-func (k Kind) hasName() bool {
-	return k == KindHeader || k == KindJSON || k == KindAvro || k == KindProtobuf
-}
-
 // Identity says what makes a record unique. It never changes, and goroutines may share it.
 type Identity struct {
 	parts []part
@@ -108,20 +82,33 @@ func (id *Identity) Simple() (by, header string, ok bool) {
 }
 
 // Has reports whether a part is of one of these kinds.
-func (id *Identity) Has(kinds ...Kind) bool {
-	return slices.ContainsFunc(id.parts, func(p part) bool { return slices.Contains(kinds, p.kind) })
+func (id *Identity) Has(wanted ...Kind) bool {
+	return slices.ContainsFunc(id.parts, func(p part) bool { return slices.Contains(wanted, p.kind) })
 }
+
+// Kinds returns the kind of each part.
+func (id *Identity) Kinds() (all []Kind) {
+	for _, p := range id.parts {
+		all = append(all, p.kind)
+	}
+	return all
+}
+
+func (id *Identity) hasSource(sources ...source) bool {
+	return slices.ContainsFunc(id.parts, func(p part) bool { return slices.Contains(sources, kinds[p.kind].source) })
+}
+
+// MayBeInContent reports whether a part may be read from the record key, or from within the value.
+func (id *Identity) MayBeInContent() bool { return id.hasSource(inRecordKey, inField, inAttributes) }
 
 // OnlyKeyOrContent reports whether all parts are record-key, key, content or timestamp. On a
 // compacted topic, such an identity can mistake an update for a repeat. Even two updates may have
 // the same timestamp.
-func (id *Identity) OnlyKeyOrContent() bool {
-	return !id.Has(KindHeader, KindJSON, KindAvro, KindProtobuf, KindCloudEvents)
-}
+func (id *Identity) OnlyKeyOrContent() bool { return !id.hasSource(inHeader, inField, inAttributes) }
 
 // HasContent reports whether the record key and the whole value are part of the id. Then records
 // with one id can't conflict.
-func (id *Identity) HasContent() bool { return id.Has(KindKey, KindContent) }
+func (id *Identity) HasContent() bool { return id.hasSource(inContent) }
 
 // NeedsRegistry reports whether reading an id needs a Registry.
 func (id *Identity) NeedsRegistry() bool { return len(id.avro) > 0 }

@@ -109,34 +109,28 @@ func endsHeader(text string) bool {
 	if colon {
 		word = strings.ToLower(word)
 	}
-	k := slices.Index(words[:], word)
-	return k >= 0 && Kind(k) <= KindCloudEvents && Kind(k).hasName() == colon
+	k, isKnown := kindOf(word)
+	return isKnown && k <= KindCloudEvents && k.hasName() == colon
 }
 
 func parsePart(text string) (p part, err error) {
 	word, name, colon := strings.Cut(text, ":")
-	k := slices.Index(words[:], word)
+	k, isKnown := kindOf(word)
 	switch {
-	case text != strings.Trim(text, quotes) && k < 0:
+	case text != strings.Trim(text, quotes) && !isKnown:
 		return p, &fault{"has quotes", "leave them out"}
-	case k < 0 && !colon && isFieldName(text):
+	case !isKnown && !colon && isFieldName(text):
 		return p, &fault{"does not say where the id is", "write json:" + text + " for a field of the value, or header:" + text + " for a header; otherwise " + choices}
-	case k < 0:
+	case !isKnown:
 		return p, &fault{"does not say what makes a record unique", choices}
 	}
-	p = part{kind: Kind(k), text: text}
+	p = part{kind: k, text: text}
 	switch {
 	case !p.kind.hasName() && colon:
 		return p, &fault{"has a name after " + word, word + " takes none; a field of the value is json:PATH, and the record key is record-key"}
 	case !p.kind.hasName():
 	case name == "":
-		example := map[Kind]string{
-			KindHeader:   "header:NAME, such as header:idempotency-key",
-			KindJSON:     "json:PATH, such as json:metadata.id",
-			KindAvro:     "avro:PATH, such as avro:metadata.id",
-			KindProtobuf: "protobuf:NUMBERS, such as protobuf:2.1",
-		}
-		return p, &fault{"does not say what makes a record unique", "use " + example[p.kind]}
+		return p, &fault{"does not say what makes a record unique", "use " + k.Form() + ", such as " + k.Example()}
 	case p.kind == KindHeader:
 		p.header = name
 		err = checkHeader(name)
@@ -171,9 +165,10 @@ func checkHeader(name string) error {
 }
 
 // otherWords are other words that people write for a kind.
-var otherWords = map[string]string{
-	"headers": "header", "recordkey": "record-key", "record_key": "record-key", "record.key": "record-key",
-	"jsonpath": "json", "value": "json", "field": "json", "proto": "protobuf", "pb": "protobuf", "cloudevent": "cloudevents", "cloud-events": "cloudevents",
+var otherWords = map[string]Kind{
+	"headers": KindHeader, "recordkey": KindRecordKey, "record_key": KindRecordKey, "record.key": KindRecordKey,
+	"jsonpath": KindJSON, "value": KindJSON, "field": KindJSON, "proto": KindProtobuf, "pb": KindProtobuf,
+	"cloudevent": KindCloudEvents, "cloud-events": KindCloudEvents,
 }
 
 // tidy returns what a faulty text probably means. The result is only shown, never used.
@@ -184,11 +179,11 @@ func tidy(text string) string {
 		piece = strings.Trim(piece, quotes+" \t")
 		first, name, named := strings.Cut(strings.Replace(piece, "=", ":", 1), ":")
 		first = strings.ToLower(first)
-		if other, ok := otherWords[first]; ok && Kind(slices.Index(words[:], other)).hasName() == named {
-			first = other
+		if other, ok := otherWords[first]; ok && other.hasName() == named {
+			first = other.String()
 		}
-		switch {
-		case slices.Contains(words[:], first):
+		switch _, isKnown := kindOf(first); {
+		case isKnown:
 			word = first
 		case strings.HasPrefix(piece, "$."):
 			word, name, named = "json", piece, true

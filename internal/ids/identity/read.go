@@ -220,9 +220,10 @@ func (r *Reader) part(id *Identity, p *part, rec *Record) (Why, error) {
 			}
 		}
 		return r.avroField(p.index), nil
-	default:
+	case KindProtobuf:
 		return r.protobufField(rec, p.path), nil
 	}
+	return Missing, nil // TestEachKindFindsAnID fails for a kind that has no case above
 }
 
 func checkValue(value []byte) Why {

@@ -13,9 +13,6 @@ import (
 // This file turns the bytes of a field back into a text for people. It starts from the id, and not from the record, so
 // equal ids have the same text.
 
-// IsField reports whether the kind names a field of the value.
-func (k Kind) IsField() bool { return slices.Contains(formats, k) }
-
 // Show takes what Read has returned for one part that IsField. A string or bytes come back as they are, and everything
 // else as in JSON.
 func Show(kind Kind, id []byte) string {

@@ -74,8 +74,9 @@ func splitChecks(by string) (words []string) {
 }
 
 var (
-	endsInEscape = regexp.MustCompile(`(json|avro):.*[^\\](\\\\)*\\$`)
-	anotherPart  = regexp.MustCompile(`(?i)\+\s*((header|json|avro|protobuf):|(key|content|record-key|cloudevents|timestamp)\s*(\+|$))`)
+	endsInEscape        = regexp.MustCompile(`(json|avro):.*[^\\](\\\\)*\\$`)
+	namedWord, bareWord = identity.WordPatterns()
+	anotherPart         = regexp.MustCompile(`(?i)\+\s*(` + namedWord + `:|` + bareWord + `\s*(\+|$))`)
 )
 
 // namesHeader reports whether a check is a single header. It also accepts names that a rule can't

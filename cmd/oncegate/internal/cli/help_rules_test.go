@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 
 	"github.com/oncegate/oncegate/internal/config"
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // The help has each option of the manual, and each part and option in it is accepted.
@@ -49,6 +50,15 @@ func TestHelpForRules(t *testing.T) {
 	for _, found := range options {
 		if found[1] != "acks=" && !strings.Contains(help.String(), "\n  "+found[1]) { // that one is Kafka's
 			t.Errorf("the help lacks the option %s", found[1])
+		}
+	}
+}
+
+func TestHelpHasEachKindOfID(t *testing.T) {
+	t.Parallel()
+	for _, k := range identity.Kinds() {
+		if !regexp.MustCompile(`(?m)^  ` + k.String() + `[: ]`).MatchString(rulesHelp) {
+			t.Errorf("the help lacks %s", k.Form())
 		}
 	}
 }

@@ -128,8 +128,7 @@ func (s *twinSearch) finish(oldest map[int32]int64) {
 
 // comparesID reports whether another id can change the compared parts, too.
 func (s *twinSearch) comparesID() bool {
-	isInValue := s.by.Has(identity.KindJSON, identity.KindAvro, identity.KindProtobuf, identity.KindCloudEvents)
-	if s.compare.HasContent() && (isInValue || s.by.Has(identity.KindRecordKey)) {
+	if s.compare.HasContent() && s.by.MayBeInContent() {
 		return true
 	}
 	for _, compared := range s.compare.Parts() {
