@@ -32,7 +32,9 @@ func scramble(x uint64) uint64 {
 
 func hasNoID(r Record) bool { return r.Key == Key{} }
 
-// submitInTurns decides on a batch that has pending ids. c is the claim of the first of them.
+// submitInTurns keeps the order of a batch that has pending ids. c is the claim of the first of them. Usually its slot is filled
+// first. But a record without an id before that one, such as a tombstone, would then be stored after it. So such a head is
+// written first, in a turn of its own.
 func (t *Table) submitInTurns(c *Claim, batch []Record, newSlot Slot) Verdict {
 	if !slices.ContainsFunc(batch, hasNoID) {
 		return t.fill(c, batch)

@@ -58,7 +58,9 @@ func (f *Findings) addWrites(more []write) {
 // WritesOld reports whether the batch may have to write an old record.
 func (f *Findings) WritesOld() bool { return len(f.writes) > 0 }
 
-// Defer returns Again without the repeats that are pending. FindRaced returns those if they land too early.
+// Defer keeps a record key from ending with an old value. A repeat whose first copy is still pending must not be stored again
+// yet, since that copy could then land after newer values. So Defer returns only the others of Again, and notes from which offset
+// on each pending one is needed. Once its slot is settled, FindRaced returns it if it has landed before that.
 func (f *Findings) Defer() (kept []Again) {
 	next := 0
 	for _, again := range f.Again {

@@ -28,7 +28,10 @@ func (w *Writer[T, R]) lookBeforeResending() {
 	}
 }
 
-// mustLookFor reports whether the first of some waiting parts is inherited from a producer that the broker may have forgotten.
+// mustLookFor keeps a client's retry from being stored twice. An inherited part goes again under the stamp of its first attempt,
+// so that the broker recognises it. But a broker that has forgotten that producer would store it once more. So this reports
+// whether the first of some waiting parts must be looked for in the log instead. The later parts of its epoch count too: if one
+// of them is too old, the broker has forgotten the earlier ones with it.
 func (w *Writer[T, R]) mustLookFor(parts []Part[T], now int64) bool {
 	for i := range parts {
 		p := &parts[i]

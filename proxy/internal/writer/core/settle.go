@@ -160,7 +160,9 @@ func (w *Writer[T, R]) settle() {
 	}
 }
 
-// decide handles the oldest batch, which has failed. Nothing is in flight.
+// decide chooses what follows a broker's error, so that no record is stored twice or out of order, and no client is told anything
+// untrue. The oldest batch goes again, is searched for in the log, gets another stamp, or its clients get the error. It is called
+// only once nothing is in flight, since the later batches share that fate.
 //
 // The order of the cases matters. A batch in doubt is searched for before any case that gives its parts a new stamp or a
 // final error. Otherwise a stored part could be written twice, or be reported as not stored.
