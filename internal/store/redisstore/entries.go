@@ -15,7 +15,6 @@ import (
 
 // readEntries returns the value of each name, or "" for one that is not set.
 func (s *backend) readEntries(ctx context.Context, to pipeliner, names []string) ([]string, error) {
-	entries := make([]string, 0, len(names))
 	_, isCluster := s.client().(*redis.ClusterClient) // it refuses a command with several hash slots
 	if generation := s.generation.Load(); !isCluster && len(names) > 1 && s.refusesMGET.Load() != generation+1 {
 		cmds, err := s.exec(ctx, to, func(pipe redis.Pipeliner) {
@@ -23,6 +22,7 @@ func (s *backend) readEntries(ctx context.Context, to pipeliner, names []string)
 				pipe.Process(ctx, &group{Cmder: redis.NewStringSliceCmd(ctx, withNames("mget", some)...), ids: len(some)})
 			}
 		})
+		entries := make([]string, 0, len(names))
 		for _, cmd := range cmds {
 			entries = append(entries, cmd.(*group).Cmder.(*redis.StringSliceCmd).Val()...)
 		}
@@ -33,17 +33,17 @@ func (s *backend) readEntries(ctx context.Context, to pipeliner, names []string)
 		if err != nil && !isReply(err) {
 			return nil, err
 		}
-		entries = entries[:0]
 	}
-	cmds, err := s.exec(ctx, to, func(pipe redis.Pipeliner) {
-		for _, name := range names {
-			pipe.Get(ctx, name)
-		}
-	})
-	for _, cmd := range cmds {
-		entries = append(entries, cmd.(*redis.StringCmd).Val())
+	return s.getEach(ctx, to, names)
+}
+
+// getEach is readEntries with one GET for each name, which every store allows.
+func (s *backend) getEach(ctx context.Context, to pipeliner, names []string) ([]string, error) {
+	gets := make([][]any, len(names))
+	for i, name := range names {
+		gets[i] = []any{"get", name}
 	}
-	return entries, err
+	return s.execAll(ctx, to, gets)
 }
 
 // LookUp returns what a store holds for some ids, or nil for each that it lacks. It changes nothing.
@@ -51,11 +51,11 @@ func (s *backend) readEntries(ctx context.Context, to pipeliner, names []string)
 //go:noinline
 func LookUp(ctx context.Context, store *Store, ids []refill.ID) ([]*keys.Held, error) {
 	s := store.hidden.(*backend)
-	var gets [][]any
-	for _, id := range ids {
-		gets = append(gets, []any{"get", nameOf(id.Key)})
+	names := make([]string, len(ids))
+	for i, id := range ids {
+		names[i] = nameOf(id.Key)
 	}
-	values, err := s.execAll(ctx, s.client(), gets)
+	values, err := s.getEach(ctx, s.client(), names) // it has no second chance, so it does not risk a store that hangs up at MGET
 	all := make([]*keys.Held, len(values))
 	for i, value := range values {
 		if held, err := parse(value, [16]byte{}); err == nil {

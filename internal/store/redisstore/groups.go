@@ -74,15 +74,12 @@ func (s *backend) setLikeIDs(ctx context.Context, pipe redis.Pipeliner, name str
 	return pipe.Set(ctx, name, count, heartbeatTTL)
 }
 
-// swapLikeIDs returns the script swap, or one that does the same with MSETEX.
+// swapLikeIDs returns the script that moves a bookmark.
 func (s *backend) swapLikeIDs() string {
-	if !s.abilities.hasMSETEX() {
-		return swap
+	if s.abilities.hasMSETEX() {
+		return swapByMSETEX
 	}
-	return `local was = redis.call('GET', KEYS[1]) or ARGV[4]
-if was == ARGV[1] and redis.pcall('MSETEX', 1, KEYS[1], ARGV[2], 'PX', ARGV[3]) ~= 1 then
-redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
-return was`
+	return swap
 }
 
 // withNames returns the words of a command whose arguments are some names.

@@ -18,12 +18,6 @@ func nameOfSlot(slot keys.Slot) string {
 	return fmt.Sprintf("%sslot:%x:%d:%d:%d:%d", prefix, slot.Topic, slot.Partition, slot.ProducerID, slot.Epoch, slot.First)
 }
 
-// swap sets a name to ARGV[2] if it holds ARGV[1]. It returns what the name held. A name that is not
-// set counts as ARGV[4].
-const swap = `local was = redis.call('GET', KEYS[1]) or ARGV[4]
-if was == ARGV[1] then redis.call('SET', KEYS[1], ARGV[2], 'PX', ARGV[3]) end
-return was`
-
 // WriterCount is a change of the writers of a slot.
 type WriterCount struct {
 	Slot   keys.Slot
