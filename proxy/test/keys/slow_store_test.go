@@ -130,21 +130,33 @@ func TestAClientThatHasTimedOutKeepsItsOrder(t *testing.T) {
 	t.Parallel()
 	way := redis.Limit(t, redis.Start(t).Addr, 100)
 	r := NewRig(t, Sharing(t, &redis.Server{Addr: way.Addr}), Patient, func(c *proxy.Config) { c.MemoryBudget = 64 << 20 })
-	send := func(name string, b Batch) (c *Client, code func() int16) {
-		c, request := r.DialAs(t, r.Addr().String(), name), ProduceRequest(9, -1, b)
+	send := func(c *Client, b Batch) (code func() int16) {
+		request := ProduceRequest(9, -1, b)
 		request.TimeoutMillis = 1000
-		inFlight := r.InFlight()
 		id := c.Send(request)
-		Eventually(t, "it is read", func() bool { return r.InFlight() > inFlight })
-		return c, func() int16 { return AnswersOf(c.Receive(request, id))[0].Code }
+		return func() int16 { return AnswersOf(c.Receive(request, id))[0].Code }
 	}
-	send("first", backlogOf(0, 20_000))
+	begin := func(name string, b Batch) (c *Client, code func() int16) {
+		c, inFlight := r.DialAs(t, r.Addr().String(), name), r.InFlight()
+		code = send(c, b)
+		Eventually(t, "it is read", func() bool { return r.InFlight() > inFlight })
+		return c, code
+	}
+	begin("first", backlogOf(2, 20_000))
 	Eventually(t, "the claim has begun", func() bool { return way.Commands.Load() > 200 })
-	gone, _ := send("hasty", backlogOf(1, 600))
-	_, next := send("hasty", backlogOf(3, 600))
+	gone, _ := begin("hasty", backlogOf(1, 600))
+	next := backlogOf(0, 600)
+	c, nextCode := begin("hasty", next)
 	gone.Conn.Close()
 	time.Sleep(3 * time.Second) // much longer than the requests' timeout
 	way.SetRate(1e9)
-	Expect(t, "the next batch", next(), 0)
-	Expect(t, "its records", r.Direct(t).End(3), 600)
+	laterCode := send(c, messages(0, "z", "later"))
+	first, second := nextCode(), laterCode()
+	if first != 0 {
+		r.Insist(t, next) // as its client would
+	}
+	log := r.Direct(t).Records()
+	Expect(t, "records", len(log), 601)
+	Expect(t, "the last value", string(log[len(log)-1].Value), "z")
+	Expect(t, "codes", [2]int16{first, second}, [2]int16{})
 }
