@@ -12,5 +12,6 @@
 //	go test ./test/defaults                        # some libraries, each situation once
 //	go test ./test/defaults -full                  # all libraries and situations, each more often
 //	go test ./test/defaults -only sarama,kafkajs   # these libraries
-//	go test ./test/defaults -binary PATH           # another build of Oncegate
+//
+// ONCEGATE_TEST_BINARY may name another build of Oncegate.
 package defaults

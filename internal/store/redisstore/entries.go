@@ -55,7 +55,7 @@ func LookUp(ctx context.Context, store *Store, ids []refill.ID) ([]*keys.Held, e
 	for i, id := range ids {
 		names[i] = nameOf(id.Key)
 	}
-	values, err := s.getEach(ctx, s.client(), names) // it has no second chance, so it does not risk a store that hangs up at MGET
+	values, err := s.getEach(ctx, s.client(), names) // it is not tried again, and a proxy may hang up on MGET
 	all := make([]*keys.Held, len(values))
 	for i, value := range values {
 		if held, err := parse(value, [16]byte{}); err == nil {
