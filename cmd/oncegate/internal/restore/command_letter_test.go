@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -310,4 +311,28 @@ func TestCheckNamesAFloodOfLettersOfAnotherID(t *testing.T) {
 	clitest.Produce(t, direct, "payments", clitest.Payment("a", "1", 5, clitest.LastWeek))
 	clitest.Produce(t, direct, "left-out", slices.Repeat([]kgo.Record{clitest.LetterOf(clitest.Payment("a", "2", 5, clitest.LastWeek), 0, false)}, 100_001)...)
 	clitest.Expect(t, "check kafka", 0, "Messages may be missing", "another identity: 100001;", "--by json:account --dry-run")
+}
+
+// Reading a large topic takes long. Meanwhile, a colleague learns that the payment was sent again.
+func TestADismissalCountsThatComesWhileTheTopicIsRead(t *testing.T) {
+	t.Parallel()
+	for args, code := range map[string]int{"--letter 0/0": 1, "--conflicts": 0, "--by json:amount": 0} {
+		t.Run(args, func(t *testing.T) {
+			k, broker, direct := clitest.WithoutGate(t, 1)
+			clitest.Produce(t, direct, "payments", clitest.Payment("a", "1", 5, 0))
+			clitest.Produce(t, direct, "left-out", clitest.LetterOf(clitest.Payment("a", "1", 99, 1), 0, true))
+			topic := k.TopicInfo("payments").TopicID
+			var isReading atomic.Bool
+			k.ControlKey(int16(kmsg.Fetch), func(r kmsg.Request) (kmsg.Response, error, bool) {
+				k.KeepControl()
+				asked := r.(*kmsg.FetchRequest).Topics
+				if len(asked) == 1 && (asked[0].TopicID == topic || asked[0].Topic == "payments") && !isReading.Swap(true) {
+					k.SleepControl(func() { clitest.Expect(t, clitest.RestoreLetter+"0/0 --dismiss", 0, "dismissed") })
+				}
+				return nil, nil, false
+			})
+			clitest.Expect(t, clitest.RestorePayments+args, code, "dismissed", "open conflicts of payments: 0")
+			clitest.ExpectRecords(t, broker, "payments", 1)
+		})
+	}
 }

@@ -119,7 +119,11 @@ func (cp *comparison) expect(ctx context.Context, l *Letter, m message) {
 	cp.topic.expect(m, cp.chooser.firstSent(m))
 }
 
-// readTopic tells the chooser what the topic has.
+// readTopic tells the chooser what the topic has. That can take long, and somebody may dismiss a conflict meanwhile. So a final
+// request then reads the decisions again.
 func (cp *comparison) readTopic(ctx context.Context) error {
-	return cp.topic.read(ctx, cp.chooser, cp.study)
+	if err := cp.topic.read(ctx, cp.chooser, cp.study); err != nil || !cp.IsFinal {
+		return err
+	}
+	return cp.letters.readDecisions(ctx, cp.Request)
 }
