@@ -19,6 +19,9 @@ func TestEachKindIsComplete(t *testing.T) {
 		if k.Remedy == "" && k.Help == "" {
 			t.Errorf("%q does not say what to do", k.Text)
 		}
+		if k.Text == Value && freeTexts[k] == "" {
+			t.Errorf("the kind with the remedy %q has no text, so it needs an entry in freeTexts", k.Remedy)
+		}
 		if levelWords[k.Level] == "" {
 			t.Errorf("%q has the level %q", k.Text, k.Level)
 		}
@@ -66,12 +69,7 @@ func TestTheReferenceHasEachKind(t *testing.T) {
 	var page strings.Builder
 	for _, section := range sections {
 		fmt.Fprintf(&page, "## %s\n\n| message | on the status page | what to do |\n|---|---|---|\n", section)
-		for _, k := range All() {
-			if k.section == section {
-				page.WriteString(rowOf(k))
-			}
-		}
-		page.WriteString("\n")
+		page.WriteString(tableOf(section) + "\n")
 	}
 	if slices.ContainsFunc(All(), func(k *Kind) bool { return !slices.Contains(sections, k.section) }) {
 		t.Error("a section is missing")
@@ -80,11 +78,51 @@ func TestTheReferenceHasEachKind(t *testing.T) {
 	docs.Check(t, path, "<!-- notices:begin -->\n", "<!-- notices:end -->", page.String(), *update, "go test ./internal/report/notice -update")
 }
 
-func rowOf(k *Kind) string {
+// freeTexts describes the kinds whose whole text is known only when they are given.
+var freeTexts = map[*Kind]string{
+	MisspeltProtection:      "`… is not a setting`, for a name like that of a setting for ids, retries or state",
+	DoubtfulSetting:         "another warning about a setting",
+	DoubtfulRule:            "a warning about how a rule is written",
+	CertificateInvalid:      "a warning about the dates of Oncegate's own certificate",
+	CertificateForOtherName: "a warning about the names in Oncegate's own certificate",
+	Undeclared:              "a warning that is not listed here",
+}
+
+// tableOf returns the rows of a section. Kinds with the same effect and the same advice share a row.
+func tableOf(section Section) string {
+	var order []string
+	messages := make(map[string][]string) // by the rest of their row
+	for _, k := range All() {
+		if k.section != section {
+			continue
+		}
+		rest, message := effectAndAdviceOf(k), messageOf(k)
+		if messages[rest] == nil {
+			order = append(order, rest)
+		}
+		if !slices.Contains(messages[rest], message) {
+			messages[rest] = append(messages[rest], message)
+		}
+	}
+	var table strings.Builder
+	for _, rest := range order {
+		fmt.Fprintf(&table, "| %s | %s |\n", strings.Join(messages[rest], "<br>"), rest)
+	}
+	return table.String()
+}
+
+func messageOf(k *Kind) string {
+	if k.Text == Value {
+		return freeTexts[k]
+	}
 	message, _, _ := strings.Cut(k.Text, "; ")
 	if k.Title != "" {
 		message += "`<br>`" + k.Title
 	}
+	return "`" + message + "`"
+}
+
+func effectAndAdviceOf(k *Kind) string {
 	var ends []string
 	for end := Restart; end <= QuietDay; end <<= 1 {
 		if k.Ends&end != 0 {
@@ -96,5 +134,5 @@ func rowOf(k *Kind) string {
 		shown += ", until " + strings.Join(ends, " or ")
 	}
 	advice := cmp.Or(k.Help, k.Remedy)
-	return fmt.Sprintf("| `%s` | %s | %s |\n", message, shown, strings.ToUpper(advice[:1])+advice[1:])
+	return shown + " | " + strings.ToUpper(advice[:1]) + advice[1:]
 }
