@@ -18,7 +18,7 @@
 //	go run ./test/bench sizing       CPU and memory at fixed rates, with real Kafka
 //	go run ./test/bench fleet        ten idle pods whose rule matches 10, 100 and 1,000 topics
 //	go run ./test/bench all          all of these, into test/results/bench; "all real ids" only those; and then:
-//	go run ./test/bench report       the tables of docs/dev/measurements.md and docs/operating.md
+//	go run ./test/bench report       the tables of docs/dev/measurements.md, docs/operating.md and test/results/bench
 //	go run ./test/bench retries      by the share of retries
 //	go run ./test/bench sharing      by the connections of one client that share 64 partitions
 //	go run ./test/bench compare      this tree with -revision, by benchstat

@@ -79,11 +79,14 @@ type blocks map[string]block
 var pages = map[string]blocks{
 	"operating.md": {sizing: {writeSizing, sizing}},
 	"dev/measurements.md": {
-		payments:      {writePayments, payments},
-		stores:        {writeStores, stores},
-		"latency":     {writeLatency, "sizes"},
-		"throughput":  {writeThroughput, "real"},
-		"ids":         {writeKeyCost, keyCost},
+		payments:     {writePayments, payments},
+		stores:       {writeStores, stores},
+		"latency":    {writeLatency, "sizes"},
+		"throughput": {writeThroughput, "real"},
+		"ids":        {writeKeyCost, keyCost},
+		"machines":   {writeMachines, ""},
+	},
+	"../test/results/bench/tables.txt": {
 		"json":        {writeIDs, "ids"},
 		deadLetters:   {writeDeadLetters, deadLetters},
 		"reference":   {writeReference, "sizes"},
@@ -91,7 +94,6 @@ var pages = map[string]blocks{
 		"partitions":  {writePartitions, "partitions"},
 		"producers":   {writeProducers, "producers"},
 		fleet:         {writeFleet, fleet},
-		"machines":    {writeMachines, ""},
 	},
 	"../test/results/bench/runs.txt": {"runs": {writeRuns, ""}},
 }

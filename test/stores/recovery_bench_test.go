@@ -34,6 +34,10 @@ const (
 
 // BenchmarkRecovery measures how a fleet catches up after an outage. `make bench-recovery` runs it. The reference is only
 // measured; this tree must also meet the goals.
+//
+// Ten pods send payments while Kafka or the store is away. The backlog's rate counts from the first acknowledgement, and is
+// compared with the rate of the same pods before the outage. With Kvrocks, two cores are the limit, and the rates vary by a
+// third from run to run.
 func BenchmarkRecovery(b *testing.B) {
 	for _, part := range []string{"kafka", "redis", "kvrocks"} {
 		b.Run(part+"/this", func(b *testing.B) { startFleet(b, binary, part).measure(b).judge(b) })
