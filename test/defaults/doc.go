@@ -6,6 +6,10 @@
 // they have suffered. If only brokers fail, the producer behind Oncegate must suffer nothing. Only
 // -full compares order, last values and waits, and has a distant Kafka.
 //
+// The situations are a backlog under a quota, a rolling restart, an added and a replaced broker, too few replicas, and
+// restarts of Oncegate under a consumer group. distance_test.go has elections, killed and frozen leaders, and cut
+// connections: without a rule, with ids in memory, and with ids in Redis.
+//
 // around_test.go has what stands around producers: consumers, admin clients and Kafka Streams.
 // down_test.go has programs that must connect while brokers are down. It needs root.
 //
