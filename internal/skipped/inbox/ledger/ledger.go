@@ -75,7 +75,8 @@ func (l *Ledger) change(record *Letter, f func(*conflict)) {
 	l.fit()
 }
 
-// DropBefore forgets what Kafka has deleted, so that a ledger that runs for long agrees with a new one.
+// DropBefore forgets what Kafka has deleted, so that a ledger that runs for long agrees with a new one. If a decision is
+// deleted before a retry that it has covered, the conflict is open again until that retry is deleted, too.
 func (l *Ledger) DropBefore(start Place) {
 	isGone := func(r Letter) bool { return r.Partition == start.Partition && r.Offset < start.Offset }
 	for key, c := range l.conflicts {
