@@ -19,7 +19,7 @@ var (
 		Level:  NotProtected,
 		Ends:   Restart,
 		Cause:  OfLostState,
-		Help:   "These warnings come if you have neither `STATE_DIR` nor `IDEMPOTENCY_STORE`. Set one of them, or a kill of Oncegate [can cause duplicates](limits.md#with-ids). If you ever remove the rule, first read [how to switch it off](../operating.md#switch-a-rule-off)",
+		Help:   "These warnings come if you have neither `STATE_DIR` nor `IDEMPOTENCY_STORE`. Set one of them, or a kill of Oncegate [can cause duplicates](limits.md#retries-errors-and-waits). If you ever remove the rule, first read [how to switch it off](../operating.md#switch-a-rule-off)",
 
 		IsAftermath: true,
 	})
@@ -109,7 +109,7 @@ var (
 		Level:        NotProtected,
 		Ends:         CauseIsGone,
 		NeedsEnforce: true,
-		Help:         "Wait before you run old jobs again, or change `observe` to `enforce`. Under `enforce`, writes wait for the first 20 seconds, and are then checked against the ids that are known",
+		Help:         "Until the reading has ended, don't run old jobs again, and don't change `observe` to `enforce`. Under `enforce`, writes wait for the first 20 seconds, and are then checked against the ids that are known",
 	})
 	RebuildDelayed = aboutIDs.declare(Kind{
 		Text:         "the ids of stored messages can't be read yet; Oncegate keeps trying",

@@ -52,7 +52,7 @@ var (
 		Remedy: "add the header to IDEMPOTENCY_DELIVERY_HEADERS, " + OnlyIfKept + "; if it counts a sender's or a mesh's retries, stop sending it (docs/reference/rules.md#what-may-join-an-id)",
 		Level:  MayBeLost,
 		Ends:   RuleChanged | QuietDay,
-		Help:   "The message was skipped. Ask [whether a true repeat keeps the header](rules.md#what-may-join-an-id). If a consumer counts its retries there, add it to `IDEMPOTENCY_DELIVERY_HEADERS`, or exclude the topic from the rule. Two consumer groups can send the same count, so the field `remedy` names the other headers. If a sender or a mesh counts its own retries, nothing is lost, and adding the header would store each duplicate. Stop sending it, and the notice ends",
+		Help:   "The message was skipped. Ask [whether a true repeat keeps the header](rules.md#what-may-join-an-id). If a consumer counts its retries there, add it to `IDEMPOTENCY_DELIVERY_HEADERS`, or exclude the topic from the rule. Two consumer groups can send the same count, so the field `remedy` names the other headers. If a sender or a mesh counts its own retries, nothing is lost, and adding the header would store each duplicate. Stop sending it, and the notice ends a day later",
 	})
 	RepeatsDiffer = aboutRepeats.declare(Kind{
 		Text:   "some repeats differ from their originals in more than times, traces and random ids",
@@ -67,14 +67,14 @@ var (
 		Remedy: "with a dead-letter topic, " + ConflictsCommand + " shows whether it was a conflict",
 		Level:  MayBeLost,
 		Ends:   QuietDay,
-		Help:   "Oncegate [needs the original](rules.md#conflicts) after a change of `compare=`, or after a race. It was deleted, its offset is unknown, READ is missing, or Kafka was too slow. A dry run of `oncegate restore` shows whether the message was a conflict. Give Oncegate a user with READ on the topic, and keep its messages for the whole window",
+		Help:   "Oncegate [needs the original](rules.md#when-oncegate-reads-the-original) after a change of `compare=`, or after a race. But the original was deleted, its offset is unknown, READ is missing, or Kafka was too slow. A dry run of `oncegate restore` shows whether the message was a conflict. Give Oncegate a user with READ on the topic, and keep its messages for the whole window",
 	})
 	RepeatOfDeleted = aboutRepeats.declare(Kind{
 		Text:   "a client sent a message again that Kafka has deleted; its id is still known, so it is acknowledged and not stored",
 		Remedy: "if it is to be stored again, give it a new id or the header oncegate-again",
 		Level:  MayBeLost,
 		Ends:   QuietDay,
-		Help:   "The message [was skipped](limits.md#with-ids). Send it with a new id, or with the header [`oncegate-again`](rules.md#new-deliveries)",
+		Help:   "The message [was skipped](limits.md#messages-that-are-skipped-by-mistake). Send it with a new id, or with the header [`oncegate-again`](rules.md#new-deliveries)",
 	})
 	Overtaken = aboutRepeats.declare(Kind{
 		Text:   "on a compacted topic, a producer stored a new value, and then repeated one that was stored earlier; the repeat is skipped, so if this is a job that runs again, its record key may end with an old value",
@@ -88,7 +88,7 @@ var (
 		Level: WritesFail,
 		Ends:  CauseIsGone,
 		Cause: OfDeadLetters,
-		Help:  "The field `error` or `detail` says why. [Prepare the topic](rules.md#dead-letters). Producers then go on by themselves. Under `observe`, it does not change the verdict",
+		Help:  "The field `error` or `detail` says why. [Prepare the topic](rules.md#dead-letters). Producers then go on by themselves. If the rule only observes, the verdict does not change",
 	})
 	LettersNotWritten = aboutRepeats.declare(Kind{
 		Text:   "a dead-letter topic could not be written, so batches with repeats got a retriable error",
@@ -129,7 +129,7 @@ var (
 		Remedy: "wait for a whole window; or, if your programs never replay their messages, add precaution=off to the rule",
 		Level:  NotProtected,
 		Ends:   QuietHour,
-		Help:   "This duplicate [keeps the last value right](../compacted.md#choose-the-precaution). A rule can [switch this precaution off](../compacted.md#choose-the-precaution). It ends when the rule has been enforced for a whole window, if the ids outlive a restart",
+		Help:   "This is [the precaution](../compacted.md#choose-the-precaution), which keeps the last value right. By default, it ends once the rule has been enforced for a whole window without losing ids. If your programs never replay their messages, add `precaution=off`",
 	})
 	AgainAfterOldValue = aboutRepeats.declare(Kind{
 		Text:   "a repeat is stored again, since an older value of its record key was stored again after it",
@@ -150,7 +150,7 @@ var (
 		Remedy: "give the user that the brokers see READ on the topic; on a compacted topic, make min.compaction.lag.ms longer than producers go on retrying",
 		Level:  NotProtected,
 		Ends:   QuietHour,
-		Help:   "Oncegate [can't find the first attempt](limits.md#with-ids). Give the user READ. On a compacted topic, raise `min.compaction.lag.ms`",
+		Help:   "Oncegate [can't find the first attempt](limits.md#retries-errors-and-waits). Give the user READ. On a compacted topic, raise `min.compaction.lag.ms`",
 	})
 	SlotElsewhere = aboutRepeats.declare(Kind{
 		Text:   "a retry may be stored twice: its first attempt went to another broker, and Oncegate has no user of its own to look there",

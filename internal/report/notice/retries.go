@@ -172,7 +172,7 @@ var (
 		Remedy: "look for the cause in the log, such as a user without READ on the topic",
 		Level:  NotProtected,
 		Ends:   QuietHour,
-		Help:   "This is a summary. Look for an earlier warning in the log, which has the cause. The user lacks READ on the topic, a batch is above 32 MiB before compression, or `MEMORY_BUDGET_BYTES` is too small",
+		Help:   "This is a summary. Look for an earlier warning in the log, which has the cause. Possible causes: the user lacks READ on the topic, a batch is above 32 MiB before compression, or `MEMORY_BUDGET_BYTES` is too small",
 	})
 	ReceiptUnreadable = aboutRetries.declare(Kind{
 		Text:  "can't read from the topic whether a batch is stored, so a retry of it may be stored twice; the user needs READ on the topic",

@@ -50,7 +50,7 @@ var (
 		Level:  NotProtected,
 		Ends:   QuietMinute,
 		Cause:  OfStore,
-		Help:   "This is a summary. Look for an earlier warning in the log, which has the cause. Oncegate's user needs READ on the topics. Messages wait for the check only with `IDEMPOTENCY_STORE_DOWN=reject` and `acks=all`",
+		Help:   "This is a summary. Look for an earlier warning in the log, which has the cause. Oncegate's user needs READ on the topics. While the store is down, messages are also stored unchecked with `IDEMPOTENCY_STORE_DOWN=forward`, or if their client has `acks=0`",
 	})
 	Acks0Unchecked = aboutStore.declare(Kind{
 		Text:   "messages with acks=0 are stored without a check of their ids, since ids can't be checked now",
