@@ -425,6 +425,35 @@ tests:
       - exists:
           path: spec.template.spec.containers[0].startupProbe
 
+  - it: gives a later image the probe as a command
+    template: gateway/deployment.yaml
+    set:
+      image.tag: 0.10.0
+      gateway.settings.IDEMPOTENCY_STORE: redis://redis:6379
+    asserts:
+      - exists:
+          path: spec.template.spec.containers[0].startupProbe.exec
+
+  - it: gives an early image a probe that it knows
+    template: gateway/deployment.yaml
+    set:
+      image.tag: 0.3.0
+      gateway.settings.IDEMPOTENCY_STORE: redis://redis:6379
+    asserts:
+      - equal:
+          path: spec.template.spec.containers[0].startupProbe.httpGet.path
+          value: /readyz?startup
+
+  - it: does the same if the image's version is unknown
+    template: gateway/deployment.yaml
+    set:
+      image.digest: sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
+      gateway.settings.IDEMPOTENCY_STORE: redis://redis:6379
+    asserts:
+      - equal:
+          path: spec.template.spec.containers[0].startupProbe.httpGet.path
+          value: /readyz?startup
+
   - it: does not wait for the store if the old pod ends first
     template: gateway/deployment.yaml
     set:

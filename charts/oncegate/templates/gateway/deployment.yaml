@@ -167,11 +167,20 @@ spec:
             {{- end }}
           {{- /* With Recreate, the old pod has gone, and waiting would only stop the topics without a rule, too. */}}
           {{- if and (not $recreate) (or $unseen (include "oncegate.sharedStore" $settings)) }}
-          # A new replica takes an old one's place only once it can use the store. Kubernetes keeps a command's
-          # output in the pod's events. Restarts that are 15 minutes apart get no growing delay.
+          {{- $version := .Values.image.tag | default (ternary .Chart.AppVersion "" (empty .Values.image.digest)) | toString }}
+          # A new replica takes an old one's place only once it can use the store. Restarts that are 15 minutes
+          # apart get no growing delay.
           startupProbe:
+            {{- if regexMatch `^v?(0\.([4-9]|[1-9]\d+)|[1-9]\d*\.\d+)\.\d` $version }}
+            # Kubernetes keeps a command's output in the pod's events, but not the body of a response.
             exec:
               command: [/oncegate, check, --startup]
+            {{- else }}
+            # The image may be older than 0.4.0, which brought `check --startup`.
+            httpGet:
+              path: /readyz?startup
+              port: oncegate-admin
+            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 450
