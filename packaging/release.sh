@@ -54,7 +54,7 @@ export VERSION SOURCE_DATE_EPOCH
 # input if the script is killed.
 exec 8> >(until read -rt 30 || [ $? -le 128 ]; do printf '   still working, after %d:%02d\n' $((SECONDS / 60)) $((SECONDS % 60)); done)
 work=$(mktemp -d)
-trap 'rm -rf "$work"; echo >&8' EXIT
+trap '(echo >&8) || true; rm -rf "$work"' EXIT # the loop may have ended, as after Ctrl-C
 # The build sees only the commit's files. Those that git ignores may have passwords. And in a clone,
 # Go would write a version into the binary that depends on the tags that happen to be there.
 dist=$PWD/dist
