@@ -41,8 +41,18 @@ func manualRoute(t *testing.T) object {
 	return settings.Route
 }
 
+// alertmanagerCommand returns a command that runs Debian's Alertmanager. That reads its templates only from /usr/share.
+// So a package that is only unpacked gets its own folder there, in a mount namespace.
+func alertmanagerCommand(t *testing.T, args ...string) *exec.Cmd {
+	const name = "prometheus-alertmanager"
+	if _, err := exec.LookPath(name); err == nil {
+		return exec.Command(name, args...)
+	}
+	const script = `mount --bind "${0%/*}/../share" /usr/share && exec "$0" "$@"`
+	return exec.Command("unshare", append([]string{"--map-root-user", "--mount", "sh", "-c", script, findProgram(t, name)}, args...)...)
+}
+
 func startAlertmanager(t *testing.T) *alertmanager {
-	program := findProgram(t, "prometheus-alertmanager")
 	m := &alertmanager{addr: fmt.Sprint("127.0.0.1:", kafka.Ports(t, 1)), received: make(map[[2]string][]string)}
 	hook := httptest.NewServer(m)
 	t.Cleanup(hook.Close)
@@ -56,7 +66,7 @@ func startAlertmanager(t *testing.T) *alertmanager {
 	must(t, err)
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "alertmanager.yaml"), text, 0o644))
-	cmd := exec.Command(program, "--config.file=alertmanager.yaml", "--storage.path=data", "--web.listen-address="+m.addr, "--cluster.listen-address=", "--log.level=warn")
+	cmd := alertmanagerCommand(t, "--config.file=alertmanager.yaml", "--storage.path=data", "--web.listen-address="+m.addr, "--cluster.listen-address=", "--log.level=warn")
 	cmd.Dir, cmd.Stderr = dir, os.Stderr
 	running, err := process.Start(cmd)
 	must(t, err)
