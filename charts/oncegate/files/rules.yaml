@@ -207,12 +207,12 @@ groups:
           summary: "The certificate of {{ $labels.namespace }}/{{ $labels.pod }} expires in {{ $value | humanizeDuration }}"
           description: It should have been replaced long ago. Once it has expired, pods that ask for a sidecar are refused. The injector's log says why.
 
-  # Each page fires once for a namespace, and its value is the number of pods. Two jobs may scrape
+  # Each of these fires once for a namespace, and its value is the number of pods. Two jobs may scrape
   # one pod, so its series are joined before they are counted.
   #
   # The first three begin with a pod that is in trouble now, was so for most of three minutes, and
   # is at least two minutes old. With `for`, the short troubles of many pods in a rollout would add
-  # up. Once a page fires, any pod in trouble keeps it up, also a new one, and a short gap does not
+  # up. Once an alert fires, any pod in trouble keeps it up, also a new one, and a short gap does not
   # end it. The rules ask ALERTS for that, since an older Prometheus refuses keep_firing_for.
   - name: oncegate-pages
     rules:
@@ -296,7 +296,7 @@ groups:
           summary: "Pods in {{ $labels.namespace }} that are not protected: {{ $value }}"
           description: Writes succeed, but messages can be stored twice. The status page and the log of each pod say why, and what to do.
       # For sidecars of older releases, the verdict stands in for oncegate_needs_attention.
-      # A pod that has just started can't count the open conflicts before Kafka answers. So the page
+      # A pod that has just started can't count the open conflicts before Kafka answers. So the alert
       # stays if the last count was above 0, and a restart or an outage explains that there is none.
       - alert: OncegateMessagesMayBeLost
         expr: |

@@ -73,7 +73,7 @@ tests:
           path: spec.groups[0].rules[0].annotations.runbook_url
           value: https://git.example.com/oncegate/docs/runbook.md#oncegateupstreamdown
 
-  - it: has the details and the pages
+  - it: has the details, and the alerts for the person on call
     template: metrics/rules.yaml
     set:
       metrics.rules.enabled: true
@@ -82,7 +82,7 @@ tests:
           path: spec.groups
           count: 2
 
-  - it: has only the pages if the details are off
+  - it: has only the alerts for the person on call if the details are off
     template: metrics/rules.yaml
     set:
       metrics.rules: {enabled: true, details: false, runbookUrl: "https://git.example.com/runbook.md"}

@@ -4,7 +4,7 @@ Prometheus has no target for a pod without an address, such as one that can't be
 Call it with the job of the part's PodMonitor, and the label container of the part's OncegateDown.
 
 - It needs a scrape in the last day. So it is silent before the first one, and ends a day after the last.
-- It keeps a page that fires already, until a pod answers.
+- It keeps an alert that fires already, until a pod answers.
 - Otherwise it begins after two minutes without a target. But if Prometheus had other targets, and scraped
   none a minute ago, it has just started, and may not have come to ours yet.
 */ -}}
