@@ -204,7 +204,7 @@ func (k *Keys) Close() error {
 	if k.lock == nil {
 		return nil
 	}
-	if err := k.lock.Close(); err != nil {
+	if err := unlock(k.lock); err != nil {
 		return fmt.Errorf("closing the files of ids in %s: %w", filepath.Clean(k.cfg.Dir), err)
 	}
 	return nil

@@ -93,7 +93,7 @@ func (j *Journal) detach() (err error) {
 	if j.memory.file != nil {
 		err = j.memory.file.Close()
 	}
-	err = errors.Join(err, j.lock.Close())
+	err = errors.Join(err, unlock(j.lock))
 	j.lock = nil
 	return err
 }

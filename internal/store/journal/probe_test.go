@@ -64,3 +64,23 @@ func TestProbeStopsNoStart(t *testing.T) {
 		lock.Close()
 	})
 }
+
+// A child process that is just starting has a copy of each file. That must not keep the directory locked.
+func TestACopyOfTheLockEndsWithIt(t *testing.T) {
+	t.Parallel()
+	cfg := Config{Dir: t.TempDir(), Size: 4 << 20, Log: zap.NewNop()}
+	for range 2 {
+		j, err := Open(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		copied, err := syscall.Dup(int(j.lock.Fd()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer syscall.Close(copied)
+		if err := j.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -15,7 +15,7 @@ func IsDiskFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// lockDir locks a file of a directory, and creates both if needed. That keeps other processes out until the result is closed,
+// lockDir locks a file of a directory, and creates both if needed. That keeps other processes out until unlock is called,
 // or this process ends.
 func lockDir(dir, name string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -33,6 +33,11 @@ func lockDir(dir, name string) (*os.File, error) {
 		return nil, fmt.Errorf("locking %s: %w", f.Name(), err)
 	}
 	return f, nil
+}
+
+// unlock ends a lock, and closes its file. Closing is not enough: a child process has a copy of the file while it starts.
+func unlock(f *os.File) error {
+	return errors.Join(syscall.Flock(int(f.Fd()), syscall.LOCK_UN), f.Close())
 }
 
 // lockFile takes a file's exclusive lock. Probe holds the shared lock for a moment, to see whether an

@@ -26,7 +26,12 @@ func whileRunning(t *testing.T, look func(), settings ...string) {
 	ctx, terminate := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	go func() { served <- serve(ctx, clitest.Environ(t), cfg, zap.NewNop()) }()
-	defer func() { terminate(); <-served }()
+	defer func() {
+		terminate()
+		if err := <-served; err != nil {
+			t.Errorf("Oncegate has failed: %v", err)
+		}
+	}()
 	wait.Until(t, "it is alive", func() bool { return probe(t, "check", "--live") == 0 })
 	look()
 }
