@@ -79,13 +79,15 @@ func Refuses(conn net.Conn, patience time.Duration) (refused bool) {
 	}
 }
 
-// IsUnanswered reports whether the other machine has not answered the last retransmission or keep-alive. A machine whose
-// program is slow, or does not read, answers them.
+// IsUnanswered reports whether the other machine leaves a keep-alive unanswered, or data for which it has room. If its
+// program is slow, or does not read, the machine still answers, and closes its window.
+//
+// Other packets from it prove nothing: behind a firewall that drops only ours, it goes on repeating its last response.
 func IsUnanswered(conn net.Conn) (isUnanswered bool) {
 	_ = control(inner(conn), func(fd int) error {
 		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-		if err == nil { // the times say how long ago
-			isUnanswered = info.Probes > 0 || info.Retransmits > 0 && info.Last_ack_recv > info.Last_data_sent
+		if err == nil { // Linux tells the window since 5.4
+			isUnanswered = info.Probes > 0 || info.Retransmits > 0 && info.Snd_wnd > 0
 		}
 		return err
 	})

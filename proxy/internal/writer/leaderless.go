@@ -53,7 +53,8 @@ func (s *Set) judgeLeaderless(asking []*Writer, all []*kmsg.MetadataResponse) {
 		}
 		w.leaderless.Named(leader, now)
 		last := cmp.Or(w.link, w.leftLink)
-		w.unreachable.Named(leader, last != nil && last.node == leader && last.isOutOfReach(), now)
+		waited := max(w.silence(now), now-cmp.Or(w.troubleSince, now))
+		w.unreachable.Named(leader, last != nil && last.node == leader && last.isOutOfReach(), waited, now)
 		if w.leaderless.HasSign() || w.unreachable.HasSign() {
 			lacking = append(lacking, w)
 		}

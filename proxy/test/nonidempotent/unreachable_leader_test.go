@@ -42,7 +42,7 @@ func codesOf(answers []Answer) (codes []int16) {
 }
 
 // The client must learn that its partition has another leader. Otherwise it comes back, and its other partition waits again.
-func TestAnUnreachableLeaderGivesAnErrorAfterTwentySeconds(t *testing.T) {
+func TestAnUnreachableLeaderGivesAnErrorBeforeOncegateGivesUp(t *testing.T) {
 	t.Parallel()
 	for name, fail := range map[string]func(context.Context) error{
 		"refused": func(context.Context) error { return syscall.ECONNREFUSED },
@@ -58,9 +58,10 @@ func TestAnUnreachableLeaderGivesAnErrorAfterTwentySeconds(t *testing.T) {
 					}
 					return b.Dial(addr)
 				}, func(c *proxy.Config) { c.Network = b.Listen })
+				time.Sleep(time.Millisecond) // the clock still shows 0, which a writer takes for "never"
 				began := time.Now()
 				Expect(t, "the answers", codesOf(c.Produce(toTwoPartitions("b"))), []int16{wire.None, wire.NotLeaderOrFollower})
-				if took := time.Since(began); took < 20*time.Second || took > 23*time.Second {
+				if took := time.Since(began); took < 22*time.Second || took > 24*time.Second {
 					t.Errorf("they came after %v", took)
 				}
 			})
@@ -91,8 +92,8 @@ func TestADeadOrSlowLeaderGivesNoError(t *testing.T) {
 				}
 				return b.Dial(slow)
 			}, func(c *proxy.Config) { c.Network = b.Listen })
-			if isDead { // ZooKeeper needs that long
-				time.AfterFunc(19*time.Second, func() { broker.MoveTopicPartition(Topic, 1, 0) })
+			if isDead { // ZooKeeper can need that long
+				time.AfterFunc(22*time.Second, func() { broker.MoveTopicPartition(Topic, 1, 0) })
 			}
 			Expect(t, "the answers", codesOf(c.Produce(toTwoPartitions("b"))), []int16{wire.None, wire.None})
 			Expect(t, "the fault has struck", waits.Load() > 0, true)

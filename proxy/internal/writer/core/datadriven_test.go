@@ -97,14 +97,14 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	case "denied":
 		d.leaderless.Denied(int32(number("by", 0)), d.now)
 	case "metadata":
-		if d.failsAfterLookup(td, int32(number("leader", NoLeader)), number("acks", -1) == 0) {
+		if d.failsAfterLookup(t, td, int32(number("leader", NoLeader)), number("acks", -1) == 0) {
 			return "the client gets an error"
 		}
 		return "the writer waits"
 	case "lookups":
 		for i := range number("n", 1) {
 			d.now += 1000 * millisecond
-			if d.failsAfterLookup(td, int32(number("leader", NoLeader)), number("acks", -1) == 0) {
+			if d.failsAfterLookup(t, td, int32(number("leader", NoLeader)), number("acks", -1) == 0) {
 				return fmt.Sprintf("the client gets an error after %d s", i)
 			}
 		}
@@ -124,9 +124,11 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	return strings.Join(d.out, "\n")
 }
 
-func (d *dialogue) failsAfterLookup(td *datadriven.TestData, leader int32, isAcks0 bool) bool {
+func (d *dialogue) failsAfterLookup(t *testing.T, td *datadriven.TestData, leader int32, isAcks0 bool) bool {
 	d.leaderless.Named(leader, d.now)
-	d.unreachable.Named(leader, td.HasArg("out-of-reach"), d.now)
+	var waited int64
+	td.MaybeScanArgs(t, "waited-ms", &waited)
+	d.unreachable.Named(leader, td.HasArg("out-of-reach"), waited*millisecond, d.now)
 	parts := Waiting{Acks0: isAcks0, HaveKeys: func() bool { return !td.HasArg("keyless") }}
 	others := Others{InTopic: td.HasArg("others-lead"), OnConnection: td.HasArg("others-wait"), AreHeldUp: td.HasArg("others-wait")}
 	return d.leaderless.MustFail(parts, others, td.HasArg("redpanda"), d.now) || d.unreachable.MustFail(parts, others, d.now)

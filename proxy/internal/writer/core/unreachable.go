@@ -1,8 +1,13 @@
 package core
 
 // unreachableTime is how long a leader may be out of reach while metadata names it. By then, Kafka would have replaced a
-// dead one, also with ZooKeeper, whose sessions last 18 seconds. So only Oncegate is cut off from it.
-const unreachableTime = 20_000 * millisecond
+// dead one, so only Oncegate is cut off from it. ZooKeeper needs longest: a session lasts 18 seconds, its end is noticed up
+// to 3 seconds late, and a new controller may have to take over. UPSTREAM_GIVE_UP must not come first.
+const unreachableTime = 23_000 * millisecond
+
+// waitBeforeSign is how long a writer waits before it looks for the cause. That counts as time out of reach. Before it, the
+// leader may only have been slow.
+const waitBeforeSign = 1000 * millisecond
 
 // longestLookup is the time between two Metadata responses from which the other brokers count as out of reach, too.
 const longestLookup = 5000 * millisecond
@@ -15,13 +20,14 @@ const longestLookup = 5000 * millisecond
 type Unreachable struct {
 	hasSign     bool
 	node        int32
-	since, last int64 // of the first sign, and of the last one
+	since, last int64 // when it got out of reach, and the time of the last sign
 }
 
-// Named records which leader metadata names, and whether the writer has found that broker out of reach.
-func (u *Unreachable) Named(leader int32, isOutOfReach bool, now int64) {
+// Named records which leader metadata names, and whether the writer has found that broker out of reach. waited is how
+// long the writer has waited for a response or a connection.
+func (u *Unreachable) Named(leader int32, isOutOfReach bool, waited, now int64) {
 	if !u.hasSign || leader != u.node || now-u.last >= longestLookup {
-		u.since = now
+		u.since = now - min(waited, waitBeforeSign)
 	}
 	u.hasSign, u.node, u.last = isOutOfReach, leader, now
 }
