@@ -259,7 +259,8 @@ metrics:
   rules:
     # whether to create a PrometheusRule with alerts
     enabled: false
-    # whether to add the detailed alerts, most of which fire for each pod, to the five for the person on call
+    # whether to add the detailed alerts, most of which fire for each pod, to the five for the
+    # person on call
     details: true
     # the address of your copy of the runbook; alerts add their anchors
     runbookUrl: ""
