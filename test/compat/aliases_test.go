@@ -96,7 +96,11 @@ func restore(real map[*types.TypeName]types.TypeName) {
 
 // Released signatures mention internal types. A program can have values of these types, but it can't name them. So they
 // may move to another folder, and these have got other names.
-var renamed = map[string]string{"produceerr.Meaning": "meaning.Meaning", "produceerr.SequenceAction": "meaning.Fate"}
+var renamed = map[string]string{
+	"produceerr.Meaning":        "meaning.Meaning",
+	"produceerr.SequenceAction": "meaning.Fate",
+	"redisstore.Store":          "keystore.Store",
+}
 
 // These packages have moved to another internal folder. The value is the path above their former one.
 var formerlyBelow = map[string]string{"pidpool": "/proxy"}

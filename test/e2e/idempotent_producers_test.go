@@ -3,7 +3,9 @@ package e2e
 import (
 	"context"
 	bigendian "encoding/binary"
+	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,7 +33,12 @@ func (o *oncegate) at(t *testing.T, broker int32) *raw.Conn {
 
 func dialRaw(t *testing.T, addr string) *raw.Conn {
 	t.Helper()
-	c, err := raw.Dial(addr, exchange)
+	var c *raw.Conn
+	var err error
+	wait.For(exchange, func() bool { // after an outage, the port opens a moment later than its broker's
+		c, err = raw.Dial(addr, exchange)
+		return !errors.Is(err, syscall.ECONNREFUSED)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
