@@ -167,7 +167,11 @@ func (down *outage) compareAttempts(t *testing.T, st *stage) {
 		twin, client, oncegate := down.tries(p)
 		line := fmt.Sprintf("%-16s attempts to connect in %.0f s: %d by the client behind Oncegate, %d by Oncegate, %d with Kafka alone",
 			p.Name, lasted.Seconds(), client, oncegate, twin)
-		if allowed := 2*twin + patient; client > allowed || oncegate > allowed {
+		allowed := 2*twin + patient
+		if client == 0 { // its connection has stayed, so a writer tries in its place, and more often: an election is to be short
+			allowed += 2 * patient
+		}
+		if client > allowed || oncegate > allowed {
 			t.Errorf("%s; at most %d are allowed", line, allowed)
 		} else {
 			t.Log(line)
