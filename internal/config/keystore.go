@@ -218,3 +218,11 @@ func (c *Config) storeFaults(values map[string]string) (faults Faults) {
 	}
 	return faults
 }
+
+// IsOnLoopback reports whether one of the store's addresses is on loopback.
+func (k KeyStore) IsOnLoopback() bool {
+	return slices.ContainsFunc(k.Addresses, func(a string) bool {
+		host, _ := split(Address(a))
+		return loopback(host)
+	})
+}

@@ -65,17 +65,40 @@ func (s *backend) adoptCluster(ctx context.Context) bool {
 	}
 	if err == nil {
 		s.found.Store(cluster)
+		s.outOfReach.Store(nil)
 		s.cfg.Log.Info("the shared store is a cluster; all its nodes are used")
 		return true
 	}
 	cluster.Close()
 	s.notAdopted.Store(&err)
+	s.checkSlots(ctx)
 	if s.adoptAfter.IsZero() && ctx.Err() == nil {
 		notice.StoreNodesUnknown.LogWith(s.cfg.Log, remedyForNodes(err), zap.Error(err))
 		s.warn(fmt.Sprintf("%s (%v)", notice.StoreNodesUnknown.With(remedyForNodes(err)), err))
 	}
 	s.adoptAfter = time.Now().Add(adoptInterval)
 	return false
+}
+
+// checkSlots finds out whether the one node in use lacks hash slots. The checks of its health try only a few, which may
+// be its own. The user may lack the right to list them, so it reads many names.
+func (s *backend) checkSlots(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout())
+	defer cancel()
+	reads, _ := s.first.Pipelined(ctx, func(pipe redis.Pipeliner) error {
+		for n := range namesPerMaster {
+			pipe.Get(ctx, s.heartbeatName(n))
+		}
+		return nil
+	})
+	for _, read := range reads {
+		if isRedirection(read.Err()) {
+			why := fmt.Errorf("%w: %w", ErrDown, s.explainRedirection(read.Err()))
+			s.outOfReach.Store(&why)
+			return
+		}
+	}
+	s.outOfReach.Store(nil)
 }
 
 // checkMasters returns an error unless each announced master is in the same cluster as the node in the

@@ -51,6 +51,32 @@ func TestHashSlotMoves(t *testing.T) {
 	}
 }
 
+// The node in the settings passes the checks of its health, but most ids belong to a node that can't be found.
+func TestANodeThatLacksSlotsIsUnusable(t *testing.T) {
+	t.Parallel()
+	const slotOfSince = 11282
+	named, bus := startNode(t, slotOfSince, 16383)
+	other, _ := startNode(t, 0, slotOfSince-1)
+	host, port, _ := strings.Cut(named.Addr, ":")
+	other.Do(t, "cluster", "meet", host, port, bus)
+	for _, node := range []*redis.Server{named, other} {
+		node.Await(t, "cluster_state:ok", "cluster", "info")
+	}
+	named.Do(t, "acl", "setuser", "default", "-cluster|slots", "-cluster|shards")
+	s := byHand(t, nil, named.Addr)
+	store := &Store{hidden: s.backend}
+	if why := WhyUnusable(store); !strings.Contains(why, "cluster|slots") {
+		t.Errorf("without the right, the reason is %q", why)
+	}
+
+	named.Do(t, "acl", "setuser", "default", "+cluster")
+	s.adoptAfter = time.Time{}
+	s.checkHealth(t.Context())
+	if why := WhyUnusable(store); why != "" {
+		t.Errorf("with the right, the reason is %q", why)
+	}
+}
+
 // A replica has taken over, and its former master is still away.
 func TestOneAddressIsEnoughAfterAFailover_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)

@@ -1,6 +1,7 @@
 package redisstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -65,8 +66,8 @@ func (s *backend) noteUp() (wasDown bool) {
 //go:noinline
 func WhyUnusable(store *Store) string {
 	s := store.hidden.(*backend)
-	if down := s.down.Load(); down != nil {
-		return withoutArguments((*down).Error())
+	if why := cmp.Or(s.down.Load(), s.outOfReach.Load()); why != nil {
+		return withoutArguments((*why).Error())
 	}
 	if !s.wasUp.Load() {
 		return "the shared store has not answered yet"

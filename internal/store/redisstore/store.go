@@ -102,6 +102,7 @@ type backend struct {
 
 	isNode     atomic.Bool           // first is a single-server client, but has reached a node of a cluster
 	notAdopted atomic.Pointer[error] // why adoptCluster has last failed
+	outOfReach atomic.Pointer[error] // why first, if it is a node, can't be used for all ids
 	adoptAfter time.Time             // for the goroutine that runs checkHealth
 
 	down          atomic.Pointer[error]

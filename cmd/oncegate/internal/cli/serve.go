@@ -120,7 +120,7 @@ func serve(ctx context.Context, env config.Environ, cfg *config.Config, log *zap
 	health.FollowRules(cfg.IdempotencyKeys)
 	letters := watchDeadLetters(quit, deadletter.Kafka{Cluster: cluster}, cluster.Ready(), page, log)
 	handler := withProblems(health, p, &settings, cfg, letters, misspeltProtection(warnings))
-	startupProbe := withStartup(handler, env.Get("POD_UID"), cfg, &settings.Keys, log)
+	startupProbe := withStartup(handler, env, cfg, &settings.Keys, log)
 	handler = machineOf(cfg).Announce(startupProbe)
 	admin, closeAdmin, err := serveHTTP("ADMIN_ADDRESS", cfg.AdminAddress, handler, log)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/inject"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/store/redisstore"
@@ -33,23 +34,30 @@ type startup struct {
 	started atomic.Bool
 	log     *zap.Logger
 
-	store    *redisstore.Store // nil if there is none, or if writes go on without it
+	store    *redisstore.Store // nil if the probe does not wait for one
 	enforces atomic.Bool       // one of the current rules
 }
 
-// withStartup adds the startup probe to the routes of admin. pod is the pod's UID.
-func withStartup(admin http.Handler, pod string, cfg *config.Config, keys *keyed.Config, log *zap.Logger) *startup {
-	s := &startup{admin: admin, pod: pod, log: log}
-	if !keys.Forward {
+// withStartup adds the startup probe to the routes of admin.
+func withStartup(admin http.Handler, env config.Environ, cfg *config.Config, keys *keyed.Config, log *zap.Logger) *startup {
+	s := &startup{admin: admin, pod: env.Get("POD_UID"), log: log}
+	if !keys.Forward && !storeMayStartLater(env, cfg) {
 		s.store = keys.Store
 	}
 	s.follow(cfg.IdempotencyKeys)
 	if cfg.StateDir != "" {
 		s.file = filepath.Join(cfg.StateDir, startedFile)
 		noted, err := os.ReadFile(s.file)
-		s.started.Store(err == nil && string(noted) == pod)
+		s.started.Store(err == nil && string(noted) == s.pod)
 	}
 	return s
+}
+
+// storeMayStartLater reports whether the store, or a tunnel to it, may be a container of an injected sidecar's own pod. That
+// starts only after the probe has succeeded. The injector can't decide it alone, since the address may be in a Secret.
+func storeMayStartLater(env config.Environ, cfg *config.Config) bool {
+	_, isInjected := env.Lookup(podWarnings)
+	return isInjected && (env.Get(inject.MayBeStoreVar) != "" || cfg.IdempotencyStore.IsOnLoopback())
 }
 
 // follow is called when the rules have changed.

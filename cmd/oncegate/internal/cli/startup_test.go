@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/inject"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tap"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -176,4 +177,26 @@ func TestConfigBeforeStartup(t *testing.T) {
 	expect("if STATE_DIR can't be created", "10ms", 2)
 	clitest.Set(t, "LOG_LEVEL=loud")
 	expect("with a wrong setting", "1m", 2)
+}
+
+// Such a store would start only after the probe has succeeded. The wait for Kafka stays.
+func TestStartupDoesNotWaitForAStoreInItsOwnPod(t *testing.T) {
+	t.Parallel()
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer broker.Close()
+	// 0.0.0.0 stands for a remote address: it is not loopback by its name.
+	for _, c := range []struct{ name, store, mayBeStore, cause string }{
+		{"control", "0.0.0.0:1", "", "connection refused"},
+		{"on loopback", "localhost:1", "", ""},
+		{"the pod may be the store", "0.0.0.0:1", "true", ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			whileRunning(t, func() { awaitStartup(t, c.cause) },
+				"UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS=orders json:id enforce", "IDEMPOTENCY_STORE=redis://"+c.store,
+				"POD_WARNINGS=", inject.MayBeStoreVar+"="+c.mayBeStore)
+		})
+	}
 }

@@ -88,7 +88,7 @@ func (s *template) change(p *pod, byNamespace bool) (*decision, error) {
 	if at := p.initContainer(containerName); at >= 0 {
 		return s.reinject(p, w, at)
 	}
-	return s.inject(p, w)
+	return s.inject(p, w, byNamespace)
 }
 
 func skip(why string) *decision {
@@ -96,7 +96,7 @@ func skip(why string) *decision {
 }
 
 // inject adds the sidecar to a pod that has none.
-func (s *template) inject(p *pod, w *podOptions) (*decision, error) {
+func (s *template) inject(p *pod, w *podOptions, byNamespace bool) (*decision, error) {
 	at, err := s.place(p, w)
 	if err != nil {
 		return nil, err
@@ -122,10 +122,8 @@ func (s *template) inject(p *pod, w *podOptions) (*decision, error) {
 	}
 	setResources(c, resources)
 	localWarnings := fitToLocalServers(p, w, settings, at)
+	s.fitToStore(c, p, w, settings, byNamespace)
 	commands, meshWarnings := probeCommands(p, w, at)
-	if commands == nil {
-		commands = storeCommands(p, w, settings)
-	}
 	for name, command := range commands {
 		if probe := s.probe(name, command); probe != nil {
 			c[name] = probe

@@ -1,5 +1,11 @@
 package inject
 
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
 // Under an enforced rule, the startup probe also waits for the shared store.
 
 const storeVar = "IDEMPOTENCY_STORE"
@@ -14,11 +20,38 @@ func mayAwaitStore(w *podOptions, settings map[string]string) bool {
 	return hasStore && enforces && c.IdempotencyStoreDown != "forward"
 }
 
-// storeCommands is like probeCommands, for a pod whose HTTP probes work. Kubernetes drops the body of such a
-// probe's answer, but keeps a command's output. So `kubectl describe pod` says what is wrong with the store.
-func storeCommands(p *pod, w *podOptions, settings map[string]string) map[string][]string {
+// MayBeStoreVar is set in a sidecar that must not wait for the store, since its own pod may be the store.
+const MayBeStoreVar = "POD_MAY_BE_STORE"
+
+// fitToStore adapts the sidecar c to the wait for the store. byNamespace is as for template.pod.
+func (s *template) fitToStore(c map[string]any, p *pod, w *podOptions, settings map[string]string, byNamespace bool) {
 	if !p.waitsAtStart(w) || !mayAwaitStore(w, settings) {
-		return nil
+		return
 	}
-	return map[string][]string{"startupProbe": startupCommand}
+	// A namespace gives the store's own pod a sidecar, too. After its next restart, that pod would wait for itself for
+	// ever. A store has no sure mark, so only a pod that shows that it is a client waits.
+	if byNamespace && !p.mentionsSidecar(settings) {
+		env, _ := c["env"].([]any)
+		c["env"] = append(env, map[string]any{"name": MayBeStoreVar, "value": "true"})
+		return
+	}
+	// Kubernetes drops the body of an HTTP probe's answer, but keeps a command's output. So `kubectl describe pod` says
+	// what is wrong with the store.
+	if probe := s.probe("startupProbe", startupCommand); probe != nil {
+		c["startupProbe"] = probe
+	}
+}
+
+// mentionsSidecar reports whether a pod has one of Oncegate's annotations, or a variable with the sidecar's address.
+func (p *pod) mentionsSidecar(settings map[string]string) bool {
+	for name := range p.Metadata.Annotations {
+		if strings.HasPrefix(name, prefix) {
+			return true
+		}
+	}
+	_, port, _ := addressOf("LISTEN_ADDRESS", settings)
+	hasAddress := func(v variable) bool {
+		return strings.Contains(v.Value, "127.0.0.1:"+strconv.Itoa(port)) || strings.Contains(v.Value, "localhost:"+strconv.Itoa(port))
+	}
+	return slices.ContainsFunc(p.Spec.Containers, func(c container) bool { return slices.ContainsFunc(c.Env, hasAddress) })
 }
