@@ -53,7 +53,8 @@ const adoptInterval = time.Minute
 // The user may lack the right to list the nodes, or their addresses may be unreachable from here. Then the
 // first client stays in use. That works as long as its node has all hash slots.
 func (s *backend) adoptCluster(ctx context.Context) bool {
-	if !s.isNode.Load() || s.found.Load() != nil || (s.down.Load() == nil && time.Now().Before(s.adoptAfter)) {
+	works := s.down.Load() == nil && s.outOfReach.Load() == nil
+	if !s.isNode.Load() || s.found.Load() != nil || works && time.Now().Before(s.adoptAfter) {
 		return false
 	}
 	cluster := s.newClient(true, s.onConnectCheckOnly).(*redis.ClusterClient)
@@ -92,8 +93,12 @@ func (s *backend) checkSlots(ctx context.Context) {
 		return nil
 	})
 	for _, read := range reads {
-		if isRedirection(read.Err()) {
-			why := fmt.Errorf("%w: %w", ErrDown, s.explainRedirection(read.Err()))
+		err := read.Err()
+		if isRedirection(err) {
+			err = s.explainRedirection(err)
+		}
+		if err != nil && err != redis.Nil {
+			why := fmt.Errorf("%w: %w", ErrDown, err)
 			s.outOfReach.Store(&why)
 			return
 		}

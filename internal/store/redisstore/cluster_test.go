@@ -70,7 +70,6 @@ func TestANodeThatLacksSlotsIsUnusable(t *testing.T) {
 	}
 
 	named.Do(t, "acl", "setuser", "default", "+cluster")
-	s.adoptAfter = time.Time{}
 	s.checkHealth(t.Context())
 	if why := WhyUnusable(store); why != "" {
 		t.Errorf("with the right, the reason is %q", why)

@@ -28,9 +28,9 @@ func (s *template) fitToStore(c map[string]any, p *pod, w *podOptions, settings 
 	if !p.waitsAtStart(w) || !mayAwaitStore(w, settings) {
 		return
 	}
-	// A namespace gives the store's own pod a sidecar, too. After its next restart, that pod would wait for itself for
-	// ever. A store has no sure mark, so only a pod that shows that it is a client waits.
-	if byNamespace && !p.mentionsSidecar(settings) {
+	// The store's own pod may get a sidecar, too. After its next restart, it would wait for itself for ever. It need not
+	// declare its port. So if a whole namespace asks for sidecars, only a pod that shows that it is a client waits.
+	if p.hasPortOfStore() || byNamespace && !p.mentionsSidecar(settings) {
 		env, _ := c["env"].([]any)
 		c["env"] = append(env, map[string]any{"name": MayBeStoreVar, "value": "true"})
 		return
@@ -40,6 +40,18 @@ func (s *template) fitToStore(c map[string]any, p *pod, w *podOptions, settings 
 	if probe := s.probe("startupProbe", startupCommand); probe != nil {
 		c["startupProbe"] = probe
 	}
+}
+
+// hasPortOfStore reports whether a container declares the usual port of Redis or of a Sentinel.
+func (p *pod) hasPortOfStore() bool {
+	for _, c := range p.Spec.Containers {
+		for _, port := range c.Ports {
+			if port.ContainerPort == 6379 || port.ContainerPort == 26379 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // mentionsSidecar reports whether a pod has one of Oncegate's annotations, or a variable with the sidecar's address.
