@@ -17,8 +17,9 @@ import (
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
+// newPageWithStore returns a rig whose writes wait only briefly for a store that is down.
 func newPageWithStore(t *testing.T, store *redis.Server) *rig {
-	return newPage(t, withStore(t, store))
+	return newPage(t, withStore(t, store), func(c *proxy.Config) { c.GiveUp = 8 * time.Second })
 }
 
 func withStore(t *testing.T, store *redis.Server) func(*proxy.Config) {
