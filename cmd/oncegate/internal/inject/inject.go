@@ -88,7 +88,7 @@ func (s *template) change(p *pod, byNamespace bool) (*decision, error) {
 	if at := p.initContainer(containerName); at >= 0 {
 		return s.reinject(p, w, at)
 	}
-	return s.inject(p, w, byNamespace)
+	return s.inject(p, w)
 }
 
 func skip(why string) *decision {
@@ -96,7 +96,7 @@ func skip(why string) *decision {
 }
 
 // inject adds the sidecar to a pod that has none.
-func (s *template) inject(p *pod, w *podOptions, byNamespace bool) (*decision, error) {
+func (s *template) inject(p *pod, w *podOptions) (*decision, error) {
 	at, err := s.place(p, w)
 	if err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (s *template) inject(p *pod, w *podOptions, byNamespace bool) (*decision, e
 	}
 	setResources(c, resources)
 	localWarnings := fitToLocalServers(p, w, settings, at)
-	s.fitToStore(c, p, w, settings, byNamespace)
+	s.fitToStore(c, p, w, settings)
 	commands, meshWarnings := probeCommands(p, w, at)
 	for name, command := range commands {
 		if probe := s.probe(name, command); probe != nil {

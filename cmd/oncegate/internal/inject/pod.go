@@ -24,6 +24,7 @@ type pod struct {
 	Spec     struct {
 		RestartPolicy                 string
 		HostNetwork                   bool
+		HostAliases                   []struct{ IP string }
 		OS                            struct{ Name string }
 		NodeSelector                  map[string]string
 		TerminationGracePeriodSeconds *int64

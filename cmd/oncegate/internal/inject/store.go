@@ -23,14 +23,14 @@ func mayAwaitStore(w *podOptions, settings map[string]string) bool {
 // MayBeStoreVar is set in a sidecar that must not wait for the store, since its own pod may be the store.
 const MayBeStoreVar = "POD_MAY_BE_STORE"
 
-// fitToStore adapts the sidecar c to the wait for the store. byNamespace is as for template.pod.
-func (s *template) fitToStore(c map[string]any, p *pod, w *podOptions, settings map[string]string, byNamespace bool) {
+// fitToStore adapts the sidecar c to the wait for the store.
+func (s *template) fitToStore(c map[string]any, p *pod, w *podOptions, settings map[string]string) {
 	if !p.waitsAtStart(w) || !mayAwaitStore(w, settings) {
 		return
 	}
 	// The store's own pod may get a sidecar, too. After its next restart, it would wait for itself for ever. It need not
-	// declare its port. So if a whole namespace asks for sidecars, only a pod that shows that it is a client waits.
-	if p.hasPortOfStore() || byNamespace && !p.mentionsSidecar(settings) {
+	// declare its port, so only a pod that shows that it is a client waits.
+	if !p.isClient(settings) || p.hasPortOfStore() || p.hasAliasForLoopback() {
 		env, _ := c["env"].([]any)
 		c["env"] = append(env, map[string]any{"name": MayBeStoreVar, "value": "true"})
 		return
@@ -54,10 +54,16 @@ func (p *pod) hasPortOfStore() bool {
 	return false
 }
 
-// mentionsSidecar reports whether a pod has one of Oncegate's annotations, or a variable with the sidecar's address.
-func (p *pod) mentionsSidecar(settings map[string]string) bool {
+// hasAliasForLoopback reports whether the store's name may lead to the pod itself, as it does for a tunnel with TLS.
+func (p *pod) hasAliasForLoopback() bool {
+	return slices.ContainsFunc(p.Spec.HostAliases, func(a struct{ IP string }) bool { return loopback(a.IP) })
+}
+
+// isClient reports whether a pod configures its sidecar, or has a variable with the sidecar's address. It is not enough
+// to ask for a sidecar, or to size it: that may be done for all pods alike.
+func (p *pod) isClient(settings map[string]string) bool {
 	for name := range p.Metadata.Annotations {
-		if strings.HasPrefix(name, prefix) {
+		if _, isSize := resourceAnnotations[name]; strings.HasPrefix(name, prefix) && name != annotationInject && !isSize {
 			return true
 		}
 	}
