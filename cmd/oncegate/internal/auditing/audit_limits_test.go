@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 func TestAnAuditWithoutADiskRefusesBeforeItReads(t *testing.T) {

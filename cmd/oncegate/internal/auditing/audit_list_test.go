@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 func listed(t *testing.T, broker, topic, args string) string {

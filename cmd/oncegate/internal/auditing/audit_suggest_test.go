@@ -10,11 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/auditing"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 // suggestBroker has two topics with ids, of which one is repeated after two hours, and an empty one.

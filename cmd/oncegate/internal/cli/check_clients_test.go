@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/oncegate/oncegate/test/kit/kafka"
 	"github.com/oncegate/oncegate/test/kit/secured"
 )

@@ -12,14 +12,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 // fill writes n records to a topic, to its three partitions in turn.

@@ -13,11 +13,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tier"
 )

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 // twice has 99 ids, each in two records an hour apart. second changes the later one.

@@ -4,12 +4,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 // keepInSync makes the cluster report n in-sync replicas for the last partition of "orders".

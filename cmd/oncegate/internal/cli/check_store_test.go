@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 

@@ -4,10 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/wait"

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/oncegate/oncegate/test/docs"
 )
 

@@ -7,10 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/find"
 )
 

@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
 	"github.com/twmb/franz-go/pkg/sr/srfake"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 func TestASimilarIDIsNamedButNotPutBack(t *testing.T) {

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 const noTwin = "No later message"

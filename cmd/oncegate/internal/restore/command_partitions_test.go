@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 // A letter for a partition that the topic lacks does not keep the others from being put back.

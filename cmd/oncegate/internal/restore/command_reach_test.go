@@ -6,10 +6,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
 
 func TestToolsReadOnlyWhatARecentConflictNeeds(t *testing.T) {

@@ -5,10 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 	"github.com/oncegate/oncegate/test/kit/audited"
 	"github.com/oncegate/oncegate/test/kit/tier"
 )
