@@ -89,6 +89,7 @@ var keyRegressions = []regression{
 	{"another client fills a slot first, in another order", withFaults(inStore.plan(6492), 1, 5)},
 	{"a joined batch stores values without an id, and its next turn is refused", inMemory.plan(9415)},
 	{"a write for acks=0 is in doubt, and then finds too few replicas", inStore.plan(1896)},
+	{"a receipt takes one record of a batch, and the rule rejects the rest", inStore.payments(596)},
 }
 
 // withFaults returns a plan that has only some of its faults.

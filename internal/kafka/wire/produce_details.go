@@ -11,15 +11,19 @@ import (
 // Details holds the parts of a partition's response that are usually empty.
 type Details struct {
 	// Partition has the record errors, the message, the current leader and other tagged fields. It
-	// may be nil.
+	// may be nil. Its error code and its offsets don't count: a client gets those of PartitionResponse.
 	Partition      *kmsg.ProduceResponseTopicPartition
 	Brokers        []kmsg.ProduceResponseBroker // with the addresses that the client may see
 	ThrottleMillis int32
 }
 
-// Refused returns a broker's refusal of some records as the response to the client's whole batch.
-// written has the index in that batch of each record that the broker got.
-func Refused(resp kmsg.ProduceResponseTopicPartition, written []int) PartitionResponse {
+// Renumbered returns a refusal of some records as the response to the client's whole batch. written has the index in
+// that batch of each record that was refused. The result names no brokers.
+func (a PartitionResponse) Renumbered(written []int) PartitionResponse {
+	if a.Details == nil || a.Details.Partition == nil {
+		return a
+	}
+	resp := *a.Details.Partition
 	resp.ErrorRecords = slices.Clone(resp.ErrorRecords)
 	for i := range resp.ErrorRecords {
 		e := &resp.ErrorRecords[i]
@@ -29,10 +33,9 @@ func Refused(resp kmsg.ProduceResponseTopicPartition, written []int) PartitionRe
 		e.ErrorMessage = renumber(e.ErrorMessage, written)
 	}
 	resp.ErrorMessage = renumber(resp.ErrorMessage, written)
-	return PartitionResponse{
-		ErrorCode: resp.ErrorCode, BaseOffset: -1, LogAppendTime: -1, LogStartOffset: resp.LogStartOffset,
-		Details: &Details{Partition: &resp},
-	}
+	a.BaseOffset, a.LogAppendTime = -1, -1
+	a.Details = &Details{Partition: &resp, ThrottleMillis: a.Details.ThrottleMillis}
+	return a
 }
 
 // ForRecords narrows a refusal with record errors to a part of its batch. The part has count records, and
@@ -50,9 +53,8 @@ func (a PartitionResponse) ForRecords(first, count int32) PartitionResponse {
 	for n := range int(count) {
 		indexes[int(first)+n] = n
 	}
-	part := Refused(resp, indexes)
-	part.Details.ThrottleMillis = a.Details.ThrottleMillis
-	return part
+	a.Details = &Details{Partition: &resp, ThrottleMillis: a.Details.ThrottleMillis}
+	return a.Renumbered(indexes)
 }
 
 // recordNumber finds where the messages of Kafka's LogValidator name a record by its index.

@@ -91,6 +91,22 @@ func TestConflictWithAPendingID(t *testing.T) {
 	})
 }
 
+// A receipt recognises the retry of the value without an id, so the rule gets only the rest of the batch. The client must hear
+// that the rest is rejected.
+func TestConflictBesideARetry(t *testing.T) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
+		r, lie := NewLyingRig(t, WithCode(InDoubt), store, Ruled(keyed.Rule{Parts: "json:id", RejectConflicts: true}))
+		c := r.Dial(t)
+		Expect(t, "first", persist(r, t, Valued{Words: "a=1"}), 0)
+		lie.Once()
+		Expect(t, "in doubt", c.Code(Valued{Words: "=1 b=1"}), InDoubt)
+		Expect(t, "its retry, with new records", rejected(c, Valued{Words: "=1 b=1 c=1 a=2"}, 9, "conflict=reject"), []int32{3})
+		Expect(t, "log end", c.End(0), 3)
+		Expect(t, "without the conflict", persist(r, t, Valued{Words: "=1 b=1 c=1"}), 0)
+		Expect(t, "log end", c.End(0), 4)
+	})
+}
+
 // The contents outlive a kill, and are known to other Oncegates.
 func TestConflictThroughAnotherOncegate(t *testing.T) {
 	t.Parallel()

@@ -180,10 +180,7 @@ func (j *job) blame(refusalOf func(share) *wire.PartitionResponse) (isAny bool) 
 // refuseRecords handles a broker's refusal of the batch's records, or of their topic.
 func (j *job) refuseRecords(a wire.PartitionResponse) {
 	j.isRefused = true
-	if d := a.Details; d != nil && d.Partition != nil {
-		a = wire.Refused(*d.Partition, j.kb.Verdict.Write)
-		a.Details.ThrottleMillis = d.ThrottleMillis
-	}
+	a = a.Renumbered(j.kb.Verdict.Write)
 	if j.kb.Verdict.Claim.Slot.Partition != j.w.To.Index {
 		a.LogStartOffset = step.UnknownOffset
 	}

@@ -69,21 +69,13 @@ func (s *Step) FollowRules(p *step.Request) {
 		case !st.IsForWriter():
 		case b.Disposition == step.Local && b.Response.ErrorCode != wire.None:
 			s.conn.Lock()
-			renumberRecordErrors(b.Response.Details, st.Claims)
+			if st.Claims != nil {
+				b.Response = b.Response.Renumbered(step.IndexesOf(st.Claims, false))
+			}
 			s.unstamp(st)
 			s.conn.Unlock()
 		case b.Disposition == step.Untracked && !b.Shortened && !s.wants(p, i):
 			s.leaveUnstamped(p, i)
 		}
 	}
-}
-
-// renumberRecordErrors changes the indexes in an error, so that they refer to the client's batch instead of
-// the shortened one.
-func renumberRecordErrors(d *wire.Details, claims []stamp.Claim) {
-	if d == nil || d.Partition == nil || claims == nil {
-		return
-	}
-	remaining := step.IndexesOf(claims, false)
-	*d.Partition = *wire.Refused(*d.Partition, remaining).Details.Partition
 }

@@ -101,10 +101,8 @@ func (s *Step) settleFailed(part *writer.Part) {
 	p, i := part.Request, part.Index
 	b, st := &p.Batches[i], &p.Stamps[i]
 	s.conn.Lock()
-	if st.Claims != nil && b.Response.Details != nil && b.Response.Details.Partition != nil && !part.Together {
-		throttle := b.Response.Details.ThrottleMillis
-		b.Response = wire.Refused(*b.Response.Details.Partition, step.IndexesOf(st.Claims, false))
-		b.Response.Details.ThrottleMillis = throttle
+	if st.Claims != nil && !part.Together {
+		b.Response = b.Response.Renumbered(step.IndexesOf(st.Claims, false))
 	}
 	switch {
 	case !st.Sent:

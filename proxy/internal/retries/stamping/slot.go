@@ -99,7 +99,7 @@ func refusedInSlot(a wire.PartitionResponse, claims []stamp.Claim) wire.Partitio
 	if a.Details == nil {
 		return a
 	}
-	renumbered := wire.Refused(*a.Details.Partition, step.IndexesOf(claims, true))
-	renumbered.Details.Brokers, renumbered.Details.ThrottleMillis = a.Details.Brokers, a.Details.ThrottleMillis
+	renumbered := a.Renumbered(step.IndexesOf(claims, true))
+	renumbered.Details.Brokers = a.Details.Brokers
 	return renumbered
 }
