@@ -90,6 +90,7 @@ var keyRegressions = []regression{
 	{"a joined batch stores values without an id, and its next turn is refused", inMemory.plan(9415)},
 	{"a write for acks=0 is in doubt, and then finds too few replicas", inStore.plan(1896)},
 	{"a receipt takes one record of a batch, and the rule rejects the rest", inStore.payments(596)},
+	{"an idempotent producer's batch is refused twice when it arrives, and the next one needs no store", inStore.plan(1741)},
 }
 
 // withFaults returns a plan that has only some of its faults.

@@ -54,6 +54,32 @@ func TestBatchesWaitForTheStoreInTheirOrder(t *testing.T) {
 	Expect(t, "values", r.Values(t), "abcd")
 }
 
+// A batch without ids is refused when it arrives, twice. So its client still has it, and it can't have gone through another
+// Oncegate. librdkafka would take a success for the next batch as one for both.
+func TestKeyedBatchesFailBehindOneThatIsRefusedAtOnce(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	r := NewRig(t, Sharing(t, server), impatient)
+	c := r.Dial(t)
+	Expect(t, "with the store", r.Insist(t, Mixed("a")).Code, 0)
+	pid := c.ProducerID()
+	send := func(partition, first int32, letter string) int16 {
+		b := Mixed(letter)
+		b.Partition, b.PID, b.Epoch, b.First = partition, pid, 0, first
+		return c.Produce(ProduceRequest(9, -1, b))[0].Code
+	}
+	server.Kill()
+	Expect(t, "a new id fails", send(1, 0, "x") != 0, true)
+	for range 3 {
+		Expect(t, "the batch without ids fails", send(0, 0, "B") != 0, true)
+		Expect(t, "the next one, whose id is known", send(0, 1, "a"), wire.NotEnoughReplicas)
+	}
+	server.Restart(t)
+	Eventually(t, "the store is back", func() bool { return !r.KeyStats().StoreDown })
+	Expect(t, "both again", []int16{send(0, 0, "B"), send(0, 1, "a")}, []int16{0, 0})
+	Expect(t, "values", r.Values(t), "aB")
+}
+
 // breaking is a way to a store. It refuses the first command that matches, and all others until it is mended. If it hung up
 // instead, the client library would try again, and the call might never fail.
 type breaking struct {

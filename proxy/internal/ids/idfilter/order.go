@@ -30,9 +30,10 @@ func (s *Step) checkOrder(kb *idtable.Batch) (code int16) {
 	return wire.NotEnoughReplicas
 }
 
-// meetProducer records the first batch of a producer when it arrives, since it may fail before the filter sees it.
+// meetProducer records a batch when it arrives, since it may fail before the filter sees it. A producer's first one
+// says where its sequence numbers begin.
 func (s *Step) meetProducer(kb *idtable.Batch) {
-	if kb.Producer.ID >= 0 && !s.cfg.Keys.KnowsProducer(kb.Producer) {
+	if kb.Producer.ID >= 0 && !s.cfg.Keys.NoteArrival(kb) {
 		s.cfg.Keys.RecordSequence(kb, s.cfg.Clock.Seconds())
 	}
 }

@@ -18,11 +18,12 @@ func (k *Keys) RecordSequence(kb *Batch, now uint32) keys.Standing {
 	return k.order.Check(kb.Producer, kb.Epoch, kb.BaseSequence, now)
 }
 
-// KnowsProducer reports whether a batch of the producer was recorded.
-func (k *Keys) KnowsProducer(p keys.Producer) bool {
+// NoteArrival calls keys.Order.Arrived under the lock. It reports whether a batch of the producer was recorded.
+func (k *Keys) NoteArrival(kb *Batch) (isKnown bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.order.Knows(p)
+	k.order.Arrived(kb.Producer, kb.Epoch, kb.BaseSequence)
+	return k.order.Knows(kb.Producer)
 }
 
 // TryResume calls keys.Order.Resumes under the lock. It must be called once for each batch that follows a gap.
