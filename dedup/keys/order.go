@@ -70,15 +70,6 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 	return InOrder
 }
 
-// Arrived records that a batch has come, which may fail before its Check. Unless it is Early, it shows that the client
-// still has the missing batches. So the next Early one is not the oldest, whatever it looks like to Resumes.
-func (o *Order) Arrived(p Producer, epoch int16, first int32) {
-	if at := o.next[p]; at.gap && at.epoch == epoch && !sequence.After(first, at.next) {
-		at.gap = false
-		o.next[p] = at
-	}
-}
-
 // Resumes reports whether an Early batch is in order, because the missing batches went through another Oncegate. It
 // records the batch, so it must be called exactly once for each Early batch. After an error, a client goes back to
 // the oldest batch that it still has. If that one is Early, too, the missing ones will never come. That holds only

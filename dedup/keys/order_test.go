@@ -34,25 +34,3 @@ func TestOrder(t *testing.T) {
 	o.Sweep(2)
 	check(0, 3, InOrder)
 }
-
-func TestResumes(t *testing.T) {
-	const missing, early = 5, 8
-	for _, c := range []struct {
-		name    string
-		between int32 // what arrives between the two Early batches, and fails before its Check
-		want    bool
-	}{
-		{"the client has only later batches", early + 1, true},
-		{"the client still has the missing batch", missing, false},
-	} {
-		o, p := NewOrder(), Producer{ID: 7}
-		o.Check(p, 0, missing, 1)
-		if o.Resumes(p, 0, early, 1) {
-			t.Errorf("%s: the first Early batch resumes", c.name)
-		}
-		o.Arrived(p, 0, c.between)
-		if got := o.Resumes(p, 0, early, 1); got != c.want {
-			t.Errorf("%s: the second Early batch resumes: %v", c.name, got)
-		}
-	}
-}

@@ -18,12 +18,12 @@ func (k *Keys) RecordSequence(kb *Batch, now uint32) keys.Standing {
 	return k.order.Check(kb.Producer, kb.Epoch, kb.BaseSequence, now)
 }
 
-// NoteArrival calls keys.Order.Arrived under the lock. It reports whether a batch of the producer was recorded.
-func (k *Keys) NoteArrival(kb *Batch) (isKnown bool) {
+// FollowsNoGap reports whether nothing is missing before a batch: its producer is new, or all earlier records of its
+// epoch are stored.
+func (k *Keys) FollowsNoGap(kb *Batch) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.order.Arrived(kb.Producer, kb.Epoch, kb.BaseSequence)
-	return k.order.Knows(kb.Producer)
+	return !k.order.Knows(kb.Producer) || k.order.IsStored(kb.Producer, kb.Epoch, kb.BaseSequence-1)
 }
 
 // TryResume calls keys.Order.Resumes under the lock. It must be called once for each batch that follows a gap.
