@@ -17,8 +17,8 @@ type Details struct {
 	ThrottleMillis int32
 }
 
-// Renumbered returns a refusal of some records as the response to the client's whole batch. written has the index in
-// that batch of each record that was refused. The result names no brokers.
+// Renumbered turns the refusal of a shortened batch into the response to the client's whole batch. written has the
+// index in the whole batch of each record in the shortened one. The result names no brokers.
 func (a PartitionResponse) Renumbered(written []int) PartitionResponse {
 	if a.Details == nil || a.Details.Partition == nil {
 		return a
