@@ -190,8 +190,12 @@ func (s *setting) inLimits(n int64, err error) (int64, error) {
 	return n, err
 }
 
-var parsers = map[reflect.Type]env.ParserFunc{
-	reflect.TypeFor[time.Duration](): func(text string) (any, error) { return input.Duration(text) },
+// newParsers returns a map for one call of env/v10. The library adds its own parsers to the map that
+// it gets, so calls that run at the same time, such as the injector's, can't share one.
+func newParsers() map[reflect.Type]env.ParserFunc {
+	return map[reflect.Type]env.ParserFunc{
+		reflect.TypeFor[time.Duration](): func(text string) (any, error) { return input.Duration(text) },
+	}
 }
 
 // parse reads one setting with env/v10. It reads one at a time, so that each
@@ -210,7 +214,7 @@ func (s *setting) parse(c *Config, values map[string]string) Faults {
 	}
 	one := reflect.New(reflect.StructOf([]reflect.StructField{s.field}))
 	// The library's error text contains Go type names. Ours says what is accepted.
-	if err := env.ParseWithOptions(one.Interface(), env.Options{Environment: map[string]string{s.name: text}, FuncMap: parsers}); err != nil {
+	if err := env.ParseWithOptions(one.Interface(), env.Options{Environment: map[string]string{s.name: text}, FuncMap: newParsers()}); err != nil {
 		return Faults{s.fault(given, nil)}
 	}
 	reflect.ValueOf(c).Elem().FieldByName(s.field.Name).Set(one.Elem().Field(0))
