@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
@@ -186,4 +187,22 @@ func TestRetryWithNewRecordsStaysInStep(t *testing.T) {
 	Expect(t, "retry", c.Produce(ProduceRequest(9, -1, p.Batch(0, "abcd"))), []Answer{{0, 0, 0}})
 	Expect(t, "log", r.Values(t), "abcd")
 	Expect(t, "notices", len(r.Notices()), 0)
+}
+
+// Another program with the same client id has a batch in doubt, which goes first and fails again. So a producer's first batch gets
+// that error before its ids are read. librdkafka would take a success for the next batch as one for both.
+func TestKeyedBatchesFailBehindOneThatFailsWithAChain(t *testing.T) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
+		r, lie := NewLyingRig(t, WithCode(InDoubt), ByHeader, store)
+		other, c := r.Dial(t), r.Dial(t)
+		p := Idempotent{PID: c.ProducerID()}
+		send := func(c *Client, b Batch) int16 { return c.Produce(ProduceRequest(9, -1, b))[0].Code }
+		lie.TellProduce(lie.F)
+		Expect(t, "the other program's batch", send(other, Mixed("X")), InDoubt)
+		Expect(t, "the first batch", send(c, p.Batch(0, "a")), InDoubt)
+		lie.Off()
+		Expect(t, "the next one fails", send(c, p.Batch(1, "b")) != 0, true)
+		Expect(t, "both again", []int16{r.Insist(t, p.Batch(0, "a")).Code, r.Insist(t, p.Batch(1, "b")).Code}, []int16{0, 0})
+		Expect(t, "values", r.Values(t), "Xab")
+	})
 }

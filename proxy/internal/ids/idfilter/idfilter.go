@@ -142,7 +142,12 @@ func (s *Step) ReadIDs(p *step.Request) error {
 	for i := range p.Batches {
 		part, b := &s.view.Partitions[i], &p.Batches[i]
 		rule := b.Rule
-		if rule == nil || b.Disposition != step.Untracked {
+		if rule == nil {
+			continue
+		}
+		if b.Disposition != step.Untracked { // an earlier step has answered it, perhaps with an error
+			s.recordSequence(part, rule)
+			s.rules.noteRule(part, b, rule)
 			continue
 		}
 		kb, err := s.admit(p, i, rule)

@@ -30,12 +30,10 @@ func (s *Step) checkOrder(kb *idtable.Batch) (code int16) {
 	return wire.NotEnoughReplicas
 }
 
-// meetProducer records a batch that follows no gap when it arrives, since it may fail before the filter sees it. A producer's
-// first batch says where its sequence numbers begin. A later one shows that the client still has it, so the batch behind it must
-// not resume.
+// meetProducer records a batch when it arrives, since it may fail before checkOrder sees it.
 func (s *Step) meetProducer(kb *idtable.Batch) {
-	if kb.Producer.ID >= 0 && s.cfg.Keys.FollowsNoGap(kb) {
-		s.cfg.Keys.RecordSequence(kb, s.cfg.Clock.Seconds())
+	if kb.Producer.ID >= 0 {
+		s.cfg.Keys.NoteArrival(kb, s.cfg.Clock.Seconds())
 	}
 }
 

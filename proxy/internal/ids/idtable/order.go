@@ -12,18 +12,25 @@ import (
 func (k *Keys) RecordSequence(kb *Batch, now uint32) keys.Standing {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	return k.recordSequence(kb, now)
+}
+
+// recordSequence is RecordSequence for a caller that holds the lock.
+func (k *Keys) recordSequence(kb *Batch, now uint32) keys.Standing {
 	if k.firstRule[kb.Producer] == nil {
 		k.firstRule[kb.Producer] = kb.Rule
 	}
 	return k.order.Check(kb.Producer, kb.Epoch, kb.BaseSequence, now)
 }
 
-// FollowsNoGap reports whether nothing is missing before a batch: its producer is new, or all earlier records of its
-// epoch are stored.
-func (k *Keys) FollowsNoGap(kb *Batch) bool {
+// NoteArrival records a batch if nothing is missing before it. A producer's first batch says where its sequence numbers
+// begin. A later one shows that the client still has it, so the batch behind it must not resume.
+func (k *Keys) NoteArrival(kb *Batch, now uint32) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return !k.order.Knows(kb.Producer) || k.order.IsStored(kb.Producer, kb.Epoch, kb.BaseSequence-1)
+	if !k.order.Knows(kb.Producer) || k.order.IsStored(kb.Producer, kb.Epoch, kb.BaseSequence-1) {
+		k.recordSequence(kb, now)
+	}
 }
 
 // TryResume calls keys.Order.Resumes under the lock. It must be called once for each batch that follows a gap.
