@@ -1,6 +1,7 @@
 package keys_test
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/redis"
+	"github.com/oncegate/oncegate/test/kit/tier"
 	"github.com/oncegate/oncegate/test/kit/wait"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -54,30 +56,55 @@ func TestBatchesWaitForTheStoreInTheirOrder(t *testing.T) {
 	Expect(t, "values", r.Values(t), "abcd")
 }
 
-// A batch without ids is refused when it arrives, twice. So its client still has it, and it can't have gone through another
-// Oncegate. librdkafka would take a success for the next batch as one for both.
+// A batch without ids is refused when it arrives, again and again. So its client still has it, and it can't have gone through
+// another Oncegate, even if earlier ones have. librdkafka would take a success for the next batch as one for both.
 func TestKeyedBatchesFailBehindOneThatIsRefusedAtOnce(t *testing.T) {
 	t.Parallel()
-	server := redis.Start(t)
-	r := NewRig(t, Sharing(t, server), impatient)
+	for name, elsewhere := range map[string]string{"it stays": "", "it was at another Oncegate": "e"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := redis.Start(t)
+			r := NewRig(t, Sharing(t, server), impatient)
+			c := r.Dial(t)
+			p := Idempotent{PID: c.ProducerID()}
+			send := func(b Batch) int16 { return c.Produce(ProduceRequest(9, -1, b))[0].Code }
+			Expect(t, "with the store", r.Insist(t, p.Batch(0, "a")).Code, 0)
+			if elsewhere != "" {
+				other := NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), Sharing(t, server))
+				Expect(t, "through the other one", other.Insist(t, p.Batch(1, elsewhere)).Code, 0)
+			}
+			next := int32(1 + len(elsewhere))
+			withoutIDs, known, fresh := p.Batch(next, "B"), p.Batch(next+1, "a"), p.Batch(0, "x")
+			fresh.Partition = 1
+
+			server.Kill()
+			Expect(t, "a new id fails", send(fresh) != 0, true)
+			for range 3 {
+				Expect(t, "the batch without ids fails", send(withoutIDs) != 0, true)
+				Expect(t, "the next one, whose id is known", send(known), wire.NotEnoughReplicas)
+			}
+			server.Restart(t)
+			Eventually(t, "the store is back", func() bool { return !r.KeyStats().StoreDown })
+			Expect(t, "both again", []int16{send(withoutIDs), send(known)}, []int16{0, 0})
+			Expect(t, "values", r.Values(t), "a"+elsewhere+"B")
+		})
+	}
+}
+
+// librdkafka's idempotent producer survives only 25 of the errors that it counts, also for batches behind the one that fails.
+func TestALongWaitBehindAGapDoesNotUseUpRetries_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	t.Parallel()
+	r := NewRig(t, Sharing(t, redis.Start(t)))
 	c := r.Dial(t)
-	Expect(t, "with the store", r.Insist(t, Mixed("a")).Code, 0)
-	pid := c.ProducerID()
-	send := func(partition, first int32, letter string) int16 {
-		b := Mixed(letter)
-		b.Partition, b.PID, b.Epoch, b.First = partition, pid, 0, first
-		return c.Produce(ProduceRequest(9, -1, b))[0].Code
+	p := Idempotent{PID: c.ProducerID()}
+	Expect(t, "the first batch", r.Insist(t, p.Batch(0, "a")).Code, 0)
+	var codes []int16
+	for n := range int32(12) {
+		codes = append(codes, c.Produce(ProduceRequest(9, -1, p.Batch(2+n, "b")))[0].Code)
+		time.Sleep(time.Second)
 	}
-	server.Kill()
-	Expect(t, "a new id fails", send(1, 0, "x") != 0, true)
-	for range 3 {
-		Expect(t, "the batch without ids fails", send(0, 0, "B") != 0, true)
-		Expect(t, "the next one, whose id is known", send(0, 1, "a"), wire.NotEnoughReplicas)
-	}
-	server.Restart(t)
-	Eventually(t, "the store is back", func() bool { return !r.KeyStats().StoreDown })
-	Expect(t, "both again", []int16{send(0, 0, "B"), send(0, 1, "a")}, []int16{0, 0})
-	Expect(t, "values", r.Values(t), "aB")
+	Expect(t, "the errors", slices.Compact(codes), []int16{wire.NotEnoughReplicas, wire.LeaderNotAvailable})
 }
 
 // breaking is a way to a store. It refuses the first command that matches, and all others until it is mended. If it hung up

@@ -22,12 +22,9 @@ func (s *Step) checkOrder(kb *idtable.Batch) (code int16) {
 	case order == keys.Stale, !s.store.IsShared():
 		return wire.OutOfOrderSequenceNumber
 	}
-	// The missing batches may have gone through another Oncegate. If the client sends this same batch again, nothing
-	// is missing, and the batch is accepted.
-	if s.cfg.Keys.TryResume(kb, kb.Link) {
-		return wire.None
-	}
-	return wire.NotEnoughReplicas
+	// The missing batches may have gone through another Oncegate. If the client then goes back to this batch, meetProducer
+	// finds that nothing is missing.
+	return s.refusalCode(wire.NotEnoughReplicas, true)
 }
 
 // meetProducer records a batch when it arrives, since it may fail before checkOrder sees it.
@@ -40,5 +37,7 @@ func (s *Step) meetProducer(kb *idtable.Batch) {
 // recordSequence records the sequence numbers of a batch that gets an error when it arrives.
 func (s *Step) recordSequence(part *wire.ProducePartition, rule *idtable.Rule) {
 	h := &part.Batch
-	s.meetProducer(&idtable.Batch{Origin: idtable.Origin{Rule: rule, Producer: s.rules.producerOf(part), Epoch: h.ProducerEpoch, BaseSequence: h.BaseSequence}})
+	s.meetProducer(&idtable.Batch{Origin: idtable.Origin{
+		Rule: rule, Link: uint64(s.client.Link), Producer: s.rules.producerOf(part), Epoch: h.ProducerEpoch, BaseSequence: h.BaseSequence,
+	}})
 }

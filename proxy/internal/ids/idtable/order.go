@@ -23,17 +23,20 @@ func (k *Keys) recordSequence(kb *Batch, now uint32) keys.Standing {
 	return k.order.Check(kb.Producer, kb.Epoch, kb.BaseSequence, now)
 }
 
-// NoteArrival records a batch if nothing is missing before it. A producer's first batch says where its sequence numbers
-// begin. A later one shows that the client still has it, so the batch behind it must not resume.
+// NoteArrival must be called once for each batch, in the order in which its client sends them. That order shows which
+// batch is the oldest that the client still has. RecordSequence can't tell, since a batch may fail before it gets there.
 func (k *Keys) NoteArrival(kb *Batch, now uint32) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.order.Knows(kb.Producer) || k.order.IsStored(kb.Producer, kb.Epoch, kb.BaseSequence-1) {
+	switch {
+	case !k.order.Knows(kb.Producer), k.order.IsStored(kb.Producer, kb.Epoch, kb.BaseSequence-1): // nothing is missing before it
 		k.recordSequence(kb, now)
+	case k.store.IsShared(): // the missing batches may have gone through another Oncegate
+		k.order.Resumes(kb.Producer, kb.Epoch, kb.BaseSequence, kb.Link)
 	}
 }
 
-// TryResume calls keys.Order.Resumes under the lock. It must be called once for each batch that follows a gap.
+// TryResume calls keys.Order.Resumes under the lock. Only the released package keyed needs it.
 func (k *Keys) TryResume(kb *Batch, link uint64) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
