@@ -73,7 +73,7 @@ more: $(SPARE) $(MORE) ## what CI runs after `make test`, except the image
 # Real Kafka comes last, and alone. Beside the compiler or other tests, its controller starves.
 unit:
 	@rm -f $(NOT_RUN_FILE)
-	@code=0; $(TEST_CACHED) -p 4 -parallel 6 $(UNITS) || code=1; \
+	@code=0; $(TEST_CACHED) -p 4 -parallel 12 $(UNITS) || code=1; \
 		$(TEST) -parallel 4 ./test/e2e || code=1; \
 		$(NOT_RUN); exit $$code
 

@@ -130,6 +130,8 @@ func (s source) ruleAgainst(imported string) string {
 		return "a package imports nothing above its layer"
 	case folder == "test/kit/gate" && layerOf(s.folder) > 0: // it builds the binary, whose changes Go's test cache can't see
 		return "only the tests in test/ build the binary"
+	case isIn(imported, "github.com/redis/go-redis") && s.folder != "internal/store/redisstore": // see redisstore.Store
+		return "only redisstore and test/kit/redis import go-redis, which is slow to compile against"
 	case s.isTest:
 		return ""
 	case isOurs && (isIn(folder, forTests...) || layerOf(folder) == 0), isIn(imported, "testing"):
@@ -219,6 +221,7 @@ func TestEachRuleCanFail(t *testing.T) {
 		{"proxy/x.go", imports("proxy/test/proxytest"), "for tests"},
 		{"proxy/x.go", `import "testing/synctest"`, "for tests"},
 		{"proxy/x_test.go", imports("test/kit/gate"), "build the binary"},
+		{"proxy/x_test.go", `import "github.com/redis/go-redis/v9"`, "slow to compile"},
 		{steps[0] + "/x.go", imports(steps[1]), "steps don't know each other"},
 		{steps[2] + "/x.go", imports(produce[0]), "who calls it"},
 		{produce[0] + "/x.go", imports(relay[0]), "its connection"},

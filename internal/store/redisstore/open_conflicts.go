@@ -8,18 +8,16 @@ import (
 // OpenConflicts is the entry "oncegate:open:RULE", in which the Oncegates with a rule share the count of its open conflicts.
 // Package inbox says what it holds. Earlier releases ignore it.
 type OpenConflicts struct {
-	backend *backend
-	name    string
+	store *Store // a *backend would show the types of go-redis to the compiler; see Store
+	name  string
 }
 
 // openConflictsTTL lets a weekly Job go on from where the last one was.
 const openConflictsTTL = 8 * 24 * time.Hour
 
 // OpenConflictsOf returns the entry for the digest of a rule.
-//
-//go:noinline
 func OpenConflictsOf(store *Store, rule string) OpenConflicts {
-	return OpenConflicts{store.hidden.(*backend), prefix + "open:" + rule}
+	return OpenConflicts{store, prefix + "open:" + rule}
 }
 
 // Get implements inbox.Store.
@@ -30,11 +28,13 @@ func (o OpenConflicts) Swap(ctx context.Context, old, value string) (was string,
 	return o.do(ctx, "eval", swap, 1, o.name, old, value, openConflictsTTL.Milliseconds(), old)
 }
 
+//go:noinline
 func (o OpenConflicts) do(ctx context.Context, command ...any) (string, error) {
-	if down := o.backend.down.Load(); down != nil {
+	s := o.store.hidden.(*backend)
+	if down := s.down.Load(); down != nil {
 		return "", *down
 	}
-	answers, err := o.backend.execAll(ctx, o.backend.client(), [][]any{command})
+	answers, err := s.execAll(ctx, s.client(), [][]any{command})
 	if err != nil {
 		return "", err
 	}

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	goredis "github.com/redis/go-redis/v9"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -135,12 +134,10 @@ func TestFillingFollowsTheTopic(t *testing.T) {
 	t.Parallel()
 	past, server := NewRig(t), redis.Start(t)
 	podOn(t, past.Broker, Sharing(t, server), filling, func(c *proxy.Config) { c.Keys.Rules[0].Observe = true })
-	store := goredis.NewClient(&goredis.Options{Addr: server.Addr})
-	defer store.Close()
 	awaitBookmark := func(offset string) {
 		Eventually(t, "the bookmark is at "+offset, func() bool {
-			names := store.Keys(t.Context(), "oncegate:read:*:0").Val()
-			return len(names) == 1 && strings.HasPrefix(store.Get(t.Context(), names[0]).Val(), offset+" ")
+			names := server.Keys(t, "oncegate:read:*:0")
+			return len(names) == 1 && strings.HasPrefix(server.Get(names[0]), offset+" ")
 		})
 	}
 	awaitBookmark("0")
@@ -160,10 +157,8 @@ func TestFillingLengthensTheWindow(t *testing.T) {
 	stored(t, first, manyIDs(0, 1))
 	first.Shutdown(t.Context())
 	awaitWhole(t, podOn(t, first.Broker, Sharing(t, server), filling, func(c *proxy.Config) { c.Keys.Rules[0].Window = week }))
-	store := goredis.NewClient(&goredis.Options{Addr: server.Addr})
-	defer store.Close()
-	name := store.Keys(t.Context(), "oncegate:"+strings.Repeat("?", 16)).Val()[0]
-	Expect(t, "its life", store.TTL(t.Context(), name).Val().Round(24*time.Hour), week)
+	name := server.Keys(t, "oncegate:"+strings.Repeat("?", 16))[0]
+	Expect(t, "its life", server.TTL(t, name).Round(24*time.Hour), week)
 }
 
 func TestFillingKeepsLastValues(t *testing.T) {

@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	goredis "github.com/redis/go-redis/v9"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/kafka/records"
@@ -26,18 +24,12 @@ var byAmount = keyed.Rule{Parts: "json:id", Compare: "json:amount", RejectConfli
 
 const allRead = "all ids of a topic's window are known"
 
-func clientOf(t *testing.T, server *redis.Server) *goredis.Client {
-	store := goredis.NewClient(&goredis.Options{Addr: server.Addr})
-	t.Cleanup(func() { store.Close() })
-	return store
-}
-
 // onlyEntry waits for the store's only id to be settled. It returns its value, and how long it lives.
-func onlyEntry(t *testing.T, store *goredis.Client) (value string, life time.Duration) {
+func onlyEntry(t *testing.T, server *redis.Server) (value string, life time.Duration) {
 	t.Helper()
 	Eventually(t, "the id is stored", func() bool {
-		for _, name := range store.Keys(t.Context(), "oncegate:"+strings.Repeat("?", 16)).Val() {
-			value, life = store.Get(t.Context(), name).Val(), store.TTL(t.Context(), name).Val()
+		for _, name := range server.Keys(t, "oncegate:"+strings.Repeat("?", 16)) {
+			value, life = server.Get(name), server.TTL(t, name)
 		}
 		return strings.HasPrefix(value, "S") || strings.HasPrefix(value, "T")
 	})
@@ -51,10 +43,10 @@ func TestFillingUnderObserveChangesNoEntryOfOthers(t *testing.T) {
 		server := redis.Start(t)
 		first := NewRig(t, Sharing(t, server), Ruled(byAmount), func(c *proxy.Config) { c.Keys.Rebuild = isFilled })
 		pay(first, t, "a11")
-		before, _ := onlyEntry(t, clientOf(t, server))
+		before, _ := onlyEntry(t, server)
 		trial := keyed.Rule{Parts: "json:id", Compare: "json:at", RejectConflicts: true, Window: week, Observe: true, Deliveries: "x-round"}
 		podOn(t, first.Broker, Sharing(t, server), filling, Ruled(trial)).Logged(t, end)
-		if after, life := onlyEntry(t, clientOf(t, server)); after != before || life > time.Hour {
+		if after, life := onlyEntry(t, server); after != before || life > time.Hour {
 			t.Errorf("the entry %q has become %q for %v", before, after, life)
 		}
 		trial.Observe = false
@@ -67,21 +59,20 @@ func TestFillingMendsWhatAShorterWindowHasWritten_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	server := redis.Start(t)
-	store := clientOf(t, server)
 	r := NewRig(t, Sharing(t, server), filling, Ruled(byAmount), func(c *proxy.Config) { c.Keys.Rules[0].Window = week })
 	pay(r, t, "a11")
-	own, _ := onlyEntry(t, store)
+	own, _ := onlyEntry(t, server)
 	shorter := podOn(t, r.Broker, Sharing(t, server), filling, Ruled(keyed.Rule{Parts: "json:id"}))
 	awaitWhole(t, shorter)
 	r.Logged(t, notice.EntriesOfOthers.Text)
-	if value, life := onlyEntry(t, store); value != own || life < week/2 {
+	if value, life := onlyEntry(t, server); value != own || life < week/2 {
 		t.Errorf("beside the shorter window, the entry is %q for %v", value, life)
 	}
 	pay(shorter, t, "b11")
 	shorter.Shutdown(t.Context())
 	r.Logged(t, "no longer holds")
-	for _, name := range store.Keys(t.Context(), "oncegate:"+strings.Repeat("?", 16)).Val() {
-		Expect(t, "an entry has the longer window", store.TTL(t.Context(), name).Val() > week/2, true)
+	for _, name := range server.Keys(t, "oncegate:"+strings.Repeat("?", 16)) {
+		Expect(t, "an entry has the longer window", server.TTL(t, name) > week/2, true)
 	}
 	Expect(t, "conflicts", []int16{pay(r, t, "a21"), pay(r, t, "b21")}, []int16{wire.InvalidRecord, wire.InvalidRecord})
 }
@@ -105,7 +96,7 @@ func TestFillingLetsNoCopyLengthenOrShortenAWindow(t *testing.T) {
 		stored(t, before, Plain(0, "a", time.Now().Add(-age).UnixMilli()))
 	}
 	awaitWhole(t, podOn(t, before.Broker, Sharing(t, server), filling, Ruled(keyed.Rule{By: records.ByParts, Parts: "content"})))
-	_, life := onlyEntry(t, clientOf(t, server))
+	_, life := onlyEntry(t, server)
 	Expect(t, "its life", life.Round(10*time.Minute), 30*time.Minute)
 }
 
@@ -116,7 +107,7 @@ func TestFillingReadsAgainWithTheRightRegistry(t *testing.T) {
 	}))
 	t.Cleanup(empty.Close)
 	before, server := NewRig(t), redis.Start(t)
-	store, client := Sharing(t, server), clientOf(t, server)
+	store := Sharing(t, server)
 	payment := []byte("\x00\x00\x00\x00\x01\x02a")
 	before.SendBatch(t, &kgo.Record{Value: payment})
 	var last string // a bookmark says when its reading has begun
@@ -126,7 +117,7 @@ func TestFillingReadsAgainWithTheRightRegistry(t *testing.T) {
 	}{{&schemas{url: empty.URL}, true}, {&schemas{url: empty.URL}, false}, {newSchemas(t), true}, {newSchemas(t), false}} {
 		r := podOn(t, before.Broker, store, c.registry.byAvro(t), filling)
 		awaitWhole(t, r)
-		bookmark := client.Get(t.Context(), client.Keys(t.Context(), "oncegate:read:*:0").Val()[0]).Val()
+		bookmark := server.Get(server.Keys(t, "oncegate:read:*:0")[0])
 		Expect(t, fmt.Sprint("a new reading in step ", step), bookmark != last, c.reads)
 		last = bookmark
 		r.Shutdown(t.Context())
@@ -141,12 +132,16 @@ func TestFillingCatchesUpInANearlyFullStore(t *testing.T) {
 		t.Skip("it has no maxmemory")
 	}
 	before, server := NewRig(t), redis.Start(t)
-	first, store := podOn(t, before.Broker, Sharing(t, server), filling), clientOf(t, server)
+	first := podOn(t, before.Broker, Sharing(t, server), filling)
 	awaitWhole(t, first)
 	first.Shutdown(t.Context())
 	stored(t, before, manyIDs(0, 20))
 	server.Do(t, "setrange", "ballast", 20<<20, "x")
-	used, _ := strconv.Atoi(store.InfoMap(t.Context(), "memory").Item("Memory", "used_memory"))
+	_, info, _ := strings.Cut(server.Do(t, "info", "memory"), "\nused_memory:")
+	var used int
+	if _, err := fmt.Sscan(info, &used); err != nil {
+		t.Fatal(err)
+	}
 	server.Do(t, "config", "set", "maxmemory", used*100/85)
 	Expect(t, "new records", stored(t, podOn(t, before.Broker, Sharing(t, server), filling), manyIDs(1, 20)), 0)
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	goredis "github.com/redis/go-redis/v9"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"go.uber.org/zap"
@@ -137,13 +136,11 @@ func TestWindowsInTheStore(t *testing.T) {
 	Expect(t, "exact", persist(r, t, Valued{Words: "a=1"}), 0)
 	rejected(r.Dial(t), Valued{Words: "b=1 a=2"}, 9, "conflict")
 	Expect(t, "rules", ruleStats(r), "quiet -1-0 0h, busy -1-0 0h, "+Topic+" -1-0 0h")
-	store := goredis.NewClient(&goredis.Options{Addr: server.Addr})
-	defer store.Close()
 	held := func() map[string]int {
 		all := make(map[string]int)
-		for _, name := range store.Keys(t.Context(), "oncegate:"+strings.Repeat("?", 16)).Val() {
-			value := store.Get(t.Context(), name).Val()
-			all[fmt.Sprintf("%.1s of %d bytes for %vh", value, len(value), store.PTTL(t.Context(), name).Val().Round(time.Hour).Hours())]++
+		for _, name := range server.Keys(t, "oncegate:"+strings.Repeat("?", 16)) {
+			value := server.Get(name)
+			all[fmt.Sprintf("%.1s of %d bytes for %vh", value, len(value), server.TTL(t, name).Round(time.Hour).Hours())]++
 		}
 		return all
 	}

@@ -1,45 +1,13 @@
 package redis
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 
-	client "github.com/redis/go-redis/v9"
-
 	"github.com/oncegate/oncegate/test/kit/kafka"
-	"github.com/oncegate/oncegate/test/kit/wait"
 )
-
-// Ask sends a command, and returns the answer as text.
-func (s *Server) Ask(command ...any) (string, error) {
-	c := client.NewClient(&client.Options{Addr: s.Addr, ReadTimeout: wait.Limit, MaxRetries: -1, DialerRetries: 1, Protocol: 2, DisableIdentity: true})
-	defer c.Close()
-	answer, err := c.Do(context.Background(), command...).Result()
-	return fmt.Sprint(answer), err
-}
-
-// Do is Ask for a command that must succeed.
-func (s *Server) Do(t testing.TB, command ...any) string {
-	t.Helper()
-	answer, err := s.Ask(command...)
-	if err != nil {
-		t.Fatalf("%v: %v", command, err)
-	}
-	return answer
-}
-
-// Await waits until the answer to a command contains a text.
-func (s *Server) Await(t testing.TB, text string, command ...any) {
-	t.Helper()
-	wait.Until(t, fmt.Sprintf("%s answers %v with %s", s.Addr, command, text), func() bool {
-		answer, _ := s.Ask(command...)
-		return strings.Contains(answer, text)
-	})
-}
 
 // AwaitMaster waits until the server is a master.
 func (s *Server) AwaitMaster(t testing.TB) {

@@ -22,7 +22,8 @@ import (
 // nothing that it has acknowledged.
 type Server struct {
 	*process.Process
-	Addr string
+	Addr     string
+	Password string // for the test's own commands; the test sets it
 
 	engine  Engine
 	program string

@@ -13,8 +13,6 @@ import (
 	"strings"
 	"testing"
 
-	goredis "github.com/redis/go-redis/v9"
-
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -152,18 +150,14 @@ func TestCheckTriesTheStore(t *testing.T) {
 	t.Parallel()
 	clitest.Cluster(t)
 	server := redis.Start(t, "--requirepass", "private")
-	admin := goredis.NewClient(&goredis.Options{Addr: server.Addr, Password: "private"})
-	defer admin.Close()
+	server.Password = "private"
 	do := func(t *testing.T, command string) {
 		var args []any
 		for word := range strings.FieldsSeq(command) {
 			args = append(args, word)
 		}
-		if len(args) == 0 {
-			return
-		}
-		if err := admin.Do(t.Context(), args...).Err(); err != nil {
-			t.Fatal(err)
+		if len(args) > 0 {
+			server.Do(t, args...)
 		}
 	}
 	const user = "acl setuser u reset on >private ~oncegate:* +get +set +del +info"
@@ -191,8 +185,8 @@ func TestCheckTriesTheStore(t *testing.T) {
 			if r.Ready != c.ready || (r.Store == check.Yes) != c.ready || !strings.Contains(faultsOf(r), c.says) || strings.Contains(r.String(), "private") {
 				t.Errorf("want %q:\n%s", c.says, &r)
 			}
-			if left, err := admin.DBSize(t.Context()).Result(); left != 0 || err != nil {
-				t.Errorf("%d keys are left (%v)", left, err)
+			if left := server.Keys(t, "*"); len(left) > 0 {
+				t.Errorf("these keys are left: %q", left)
 			}
 		})
 	}
