@@ -131,7 +131,7 @@ func TestIDsShareCommands(t *testing.T) {
 	}
 	expect(t, "two batches", store.commandsFor(), fmt.Sprint("msetex ", maxGroup, " nx"), "msetex 3 nx")
 	expect(t, "for another process", byHand(t, nil, store.Addr).claim(t, 4, "acdf"), "@10", "@12", "@13", "#3")
-	if names := store.Do(t, "keys", prefix+"trial:*"); strings.Contains(names, prefix) {
+	if names := store.Keys(t, prefix+"trial:*"); len(names) > 0 {
 		t.Errorf("the rehearsals have left %s", names)
 	}
 }
@@ -153,8 +153,7 @@ func TestGroupsWriteTheSameEntries(t *testing.T) {
 		}
 		for _, letter := range "abcdef" {
 			name := nameOf(keys.Key{uint64(letter), 1})
-			lifetime, _ := time.ParseDuration(store.Do(t, "pttl", name) + "ms")
-			entries[n] = append(entries[n], fmt.Sprintf("%q for %v", store.Do(t, "get", name), lifetime.Round(time.Hour)))
+			entries[n] = append(entries[n], fmt.Sprintf("%q for %v", store.Do(t, "get", name), store.TTL(t, name).Round(time.Hour)))
 		}
 	}
 	expect(t, "in groups", entries[0], entries[1]...)
