@@ -131,7 +131,7 @@ func (s source) ruleAgainst(imported string) string {
 	case folder == "test/kit/gate" && layerOf(s.folder) > 0: // it builds the binary, whose changes Go's test cache can't see
 		return "only the tests in test/ build the binary"
 	case isIn(imported, "github.com/redis/go-redis") && s.folder != "internal/store/redisstore": // see redisstore.Store
-		return "only redisstore and test/kit/redis import go-redis, which is slow to compile against"
+		return "go-redis makes a package slow to compile, so use redisstore or test/kit/redis"
 	case s.isTest:
 		return ""
 	case isOurs && (isIn(folder, forTests...) || layerOf(folder) == 0), isIn(imported, "testing"):

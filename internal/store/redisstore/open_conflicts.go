@@ -28,6 +28,8 @@ func (o OpenConflicts) Swap(ctx context.Context, old, value string) (was string,
 	return o.do(ctx, "eval", swap, 1, o.name, old, value, openConflictsTTL.Milliseconds(), old)
 }
 
+// do sends a command. It is not inlined, since it names the backend; see Store.
+//
 //go:noinline
 func (o OpenConflicts) do(ctx context.Context, command ...any) (string, error) {
 	s := o.store.hidden.(*backend)

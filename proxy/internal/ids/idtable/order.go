@@ -25,6 +25,9 @@ func (k *Keys) recordSequence(kb *Batch, now uint32) keys.Standing {
 
 // NoteArrival must be called once for each batch, in the order in which its client sends them. That order shows which
 // batch is the oldest that the client still has. RecordSequence can't tell, since a batch may fail before it gets there.
+//
+// A producer's first batch says where its sequence numbers begin. If the client goes back to a batch behind a gap, Resumes
+// closes the gap, so that RecordSequence finds the batch in order.
 func (k *Keys) NoteArrival(kb *Batch, now uint32) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
