@@ -129,6 +129,8 @@ func TestHandshakesThatDoNotGoOn(t *testing.T) {
 		for _, c := range silent {
 			c.MustBeClosed()
 		}
+		// crypto/tls closes a connection before its handshake returns.
+		Eventually(t, "all handshakes have ended", func() bool { return r.Handshakes.Load() == 0 })
 		c := r.Dial(t)
 		c.Conn = tls.Client(c.Conn, Trusting(pair))
 		Expect(t, "produce", c.Produce(ProduceRequest(9, 1, Plain(0, "a", 7)))[0].Code, 0)
