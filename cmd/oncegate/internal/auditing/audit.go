@@ -9,7 +9,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"runtime/debug"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit"
@@ -108,8 +107,8 @@ func auditTopic(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (_
 
 	// Without a limit, the garbage collector lets the heap grow to twice the memory in use, including
 	// the sort buffers.
-	previous := debug.SetMemoryLimit(heapLimit(f.options.Memory))
-	defer debug.SetMemoryLimit(previous)
+	previous := setup.SetMemoryLimit(heapLimit(f.options.Memory))
+	defer setup.SetMemoryLimit(previous)
 
 	p := newProgress(stderr, topic.Total())
 	defer p.end()

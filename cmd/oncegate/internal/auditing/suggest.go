@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -80,8 +79,8 @@ func runSuggest(ctx context.Context, f *auditFlags, stdout, stderr io.Writer) (c
 		defer o.Registry.Close()
 	}
 	o.Memory = min(o.Memory, spareIn(setup.ToolMemory())) // the sample is then smaller
-	previous := debug.SetMemoryLimit(heapLimit(o.Memory))
-	defer debug.SetMemoryLimit(previous)
+	previous := setup.SetMemoryLimit(heapLimit(o.Memory))
+	defer setup.SetMemoryLimit(previous)
 
 	var all Suggestions
 	var rules []string

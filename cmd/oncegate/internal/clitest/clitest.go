@@ -6,10 +6,12 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"math"
 	"os/exec"
 	"strings"
 	"testing"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/setup"
 	"github.com/oncegate/oncegate/internal/audit/scan"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/test/kit/kafka"
@@ -24,6 +26,8 @@ var command Command
 // Main runs a package's tests, and returns the exit code. The package's TestMain must call it, with cli.Run.
 func Main(m *testing.M, run Command) int {
 	command = run
+	// Under one audit's limit, the garbage collector would run all the time for the other tests.
+	setup.SetMemoryLimit = func(int64) int64 { return math.MaxInt64 }
 	return kafka.Main(m)
 }
 

@@ -15,6 +15,10 @@ import (
 // ErrNoRoom says that a tool needs more than ToolMemory.
 var ErrNoRoom = errors.New("this needs more memory than its container can spare; run it as a Job with a higher limit, as docs/kubernetes.md#run-a-command-as-a-job shows")
 
+// SetMemoryLimit is how an audit limits its heap. The limit holds for the whole process, so tests that run many commands
+// in one process replace this function.
+var SetMemoryLimit = debug.SetMemoryLimit
+
 // ToolMemory returns how many bytes a tool may use, or 0 if there is no limit.
 func ToolMemory() int64 { return toolMemory(os.DirFS("/")) }
 
