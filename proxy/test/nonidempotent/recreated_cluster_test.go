@@ -52,8 +52,7 @@ func TestAnotherLogBehindAConnectionThatHangs(t *testing.T) {
 			if hangs == "a connection without an end" {
 				hop.Break(faults.HalfOpen)
 			}
-			broker.Close()
-			ClusterAt(t, port, "same")
+			ReplaceCluster(t, broker, port, "same")
 			c = r.Dial(t)
 			Expect(t, "new log", c.Produce(req), []Answer{{0, 0, 0}})
 			Expect(t, "log end", c.End(0), 1)

@@ -63,13 +63,6 @@ func (r *Rig) BreakUpstreams(node int32) {
 	}
 }
 
-// ClusterAt starts a cluster of one broker at a port, with a cluster id.
-func ClusterAt(t *testing.T, port int, id string) *kfake.Cluster {
-	t.Helper()
-	broker := NewBroker(t, kfake.Ports(port), kfake.ClusterID(id))
-	return broker
-}
-
 // AnswerFetches returns a Fetch request that the broker answers with size bytes.
 func (r *Rig) AnswerFetches(size int) *kmsg.FetchRequest {
 	r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
