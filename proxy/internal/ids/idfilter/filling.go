@@ -20,12 +20,6 @@ func (j *job) mayWait() bool {
 
 func (j *job) mustWait() bool { return j.mayWait() && j.cfg.Keys.MustWait(j.kb) }
 
-// The pauses of a job that waits double from firstPoll to longestPoll.
-const (
-	firstPoll   = time.Millisecond
-	longestPoll = 50 * time.Millisecond
-)
-
 // awaitIDs returns when the job may look its ids up.
 func (j *job) awaitIDs() error {
 	for pause := firstPoll; j.mustWait(); pause = min(2*pause, longestPoll) {
@@ -34,9 +28,7 @@ func (j *job) awaitIDs() error {
 			return errLateForIDs
 		}
 		j.beginWait()
-		select {
-		case <-time.After(pause):
-		case <-j.ctx.Done():
+		if !j.sleep(pause) {
 			return j.ctx.Err()
 		}
 	}

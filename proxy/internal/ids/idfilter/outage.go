@@ -48,9 +48,7 @@ func (j *job) awaitReturn() bool {
 			j.keepBacklogBehind()
 			return false
 		}
-		select {
-		case <-time.After(pause):
-		case <-j.ctx.Done():
+		if !j.sleep(pause) {
 			return false
 		}
 	}

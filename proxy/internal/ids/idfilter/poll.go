@@ -1,0 +1,25 @@
+package idfilter
+
+import "time"
+
+// The pauses of a job that waits double from firstPoll to longestPoll.
+const (
+	firstPoll   = time.Millisecond
+	longestPoll = 50 * time.Millisecond
+)
+
+// sleep pauses a job that waits. It returns false if the job's context ends meanwhile.
+func (j *job) sleep(pause time.Duration) bool {
+	select {
+	case <-time.After(pause + j.offset()):
+		return true
+	case <-j.ctx.Done():
+		return false
+	}
+}
+
+// offset is less than a microsecond, and differs between jobs that wait together. Timers that end at the same moment fire
+// in a random order in the simulation, which then could not repeat a run.
+func (j *job) offset() time.Duration {
+	return time.Duration(uint64(j.client.Link)%31*32 + j.number%32)
+}
