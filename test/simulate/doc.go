@@ -107,6 +107,9 @@
 // never lose a committed record, all have the same metadata, and no key outlives its window. Sockets never fill up,
 // and neither the proxy's work nor its dials take time.
 //
+// Timers that end at the same moment fire in a random order. With filling, that happens often: about half of those seeds
+// have several traces, so a seed that has failed may need several runs to fail again.
+//
 // # Checks of the checks
 //
 // The control runs the same plans without deduplication: the producers send no producer id, stamping

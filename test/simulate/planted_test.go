@@ -111,9 +111,15 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	for g := noBug + 1; g < bugs; g++ {
 		t.Run(g.String(), func(t *testing.T) {
 			how := planted[g]
+			var last *world // the last run that has found the bug
 			// A plan that also fails without the bug doesn't count.
 			finds := func(p plan) bool {
-				return simulate(t, p, options{bug: g}).broke(how.breaks) && len(simulate(t, p, options{}).found) == 0
+				w := simulate(t, p, options{bug: g})
+				if !w.broke(how.breaks) || len(simulate(t, p, options{}).found) > 0 {
+					return false
+				}
+				last = w
+				return true
 			}
 			for i := range uint64(200) {
 				p := kinds[how.kind](how.seed + i)
@@ -125,12 +131,13 @@ func TestPlantedBugsAreFound(t *testing.T) {
 					return
 				}
 				small := shrink(p, finds)
-				w := simulate(t, small, options{bug: g})
-				if !w.broke(how.breaks) {
+				// A plan with filling may take another course each time; see the package's comment.
+				isFilled := small.keys.place == inStore && small.keys.rebuild
+				if !isFilled && !simulate(t, small, options{bug: g}).broke(how.breaks) {
 					t.Errorf("seed %d: the smallest plan that failed does not fail again:\n%v", p.seed, small)
 					return
 				}
-				found := w.found[slices.IndexFunc(w.found, func(s string) bool { return strings.HasPrefix(s, how.breaks) })]
+				found := last.found[slices.IndexFunc(last.found, func(s string) bool { return strings.HasPrefix(s, how.breaks) })]
 				t.Logf("seed %d, with %d clients and %d faults, found %q; the smallest plan that finds it:\n%v", p.seed, len(p.clients), len(p.faults), found, small)
 				return
 			}
