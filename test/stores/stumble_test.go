@@ -105,11 +105,13 @@ func TestLostKeysArePutBack(t *testing.T) {
 			}
 			s.master.Starve(t)
 			write()
+			awaitConfirmations(t, s.master)
 			s.cluster.Swap(t, 0, "takeover")
 		}},
 		"a Sentinel chooses a replica that lags": {startSentinel, func(t *testing.T, s store, _, write func()) {
 			s.master.Starve(t)
 			write()
+			awaitConfirmations(t, s.master)
 			s.master.Kill()
 			s.replica.AwaitMaster(t)
 		}},
@@ -152,6 +154,18 @@ func TestLostKeysArePutBack(t *testing.T) {
 			})
 		}
 	}
+}
+
+// awaitConfirmations waits until only the 100 ids of the last flow can be pending. A confirmation that is still on its way would
+// reach the next master, which would then lack nothing.
+func awaitConfirmations(t *testing.T, master *redis.Server) {
+	t.Helper()
+	const areFewPending = `local pending = 0
+for _, name in ipairs(redis.call('KEYS', 'oncegate:????????????????')) do
+  if redis.call('GETRANGE', name, 0, 0) == 'P' then pending = pending + 1 end
+end
+return tostring(pending <= 100)`
+	master.Await(t, "true", "eval", areFewPending, 0)
 }
 
 func awaitPutBack(t *testing.T, g *gate.Gate) {
