@@ -88,6 +88,9 @@ func TestMasterStumbles(t *testing.T) {
 	}
 }
 
+// idsPerFlow is how many other records each flow of TestLostKeysArePutBack sends.
+const idsPerFlow = 100
+
 // The store loses keys. The Oncegate that has stored them puts them back, so another one leaves their
 // repeats out. In the control, the first Oncegate ends before the loss.
 func TestLostKeysArePutBack(t *testing.T) {
@@ -132,8 +135,8 @@ func TestLostKeysArePutBack(t *testing.T) {
 				s, b := c.start(t), startBroker(t)
 				g, next := b.startGate(t, s.url), int64(end)
 				flow := func() {
-					send(t, g, keyed, next, next+100)
-					next += 100
+					send(t, g, keyed, next, next+idsPerFlow)
+					next += idsPerFlow
 				}
 				flow()
 				c.story(t, s, flow, func() {
@@ -156,7 +159,7 @@ func TestLostKeysArePutBack(t *testing.T) {
 	}
 }
 
-// awaitConfirmations waits until only the 100 ids of the last flow can be pending. A confirmation that is still on its way would
+// awaitConfirmations waits until only the ids of the last flow can be pending. A confirmation that is still on its way would
 // reach the next master, which would then lack nothing.
 func awaitConfirmations(t *testing.T, master *redis.Server) {
 	t.Helper()
@@ -164,8 +167,8 @@ func awaitConfirmations(t *testing.T, master *redis.Server) {
 for _, name in ipairs(redis.call('KEYS', 'oncegate:????????????????')) do
   if redis.call('GETRANGE', name, 0, 0) == 'P' then pending = pending + 1 end
 end
-return tostring(pending <= 100)`
-	master.Await(t, "true", "eval", areFewPending, 0)
+return tostring(pending <= tonumber(ARGV[1]))`
+	master.Await(t, "true", "eval", areFewPending, 0, idsPerFlow)
 }
 
 func awaitPutBack(t *testing.T, g *gate.Gate) {
