@@ -5,7 +5,7 @@
 // One goroutine controls the simulation (world_test.go). It waits until all goroutines of the
 // proxy are blocked, takes what the proxy has written, and then runs the next event: a frame
 // arrives, a fault strikes, or a client's timeout expires. So the order of events depends only on
-// the seed, and a seed that fails will fail again.
+// the seed, and a seed that fails will fail again, except as Limits says.
 //
 // The workloads contain many repetitions, since these are hard to tell from retries
 // (plan_test.go):

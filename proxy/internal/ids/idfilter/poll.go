@@ -18,8 +18,8 @@ func (j *job) sleep(pause time.Duration) bool {
 	}
 }
 
-// offset is less than a microsecond, and differs between jobs that wait together. Timers that end at the same moment fire
-// in a random order in the simulation, which then could not repeat a run.
+// offset keeps the timers of jobs apart. In the simulation, timers that end at the same moment fire in a random order,
+// and a run could not be repeated. It tells 31 connections with 32 jobs each apart, and so stays below a microsecond.
 func (j *job) offset() time.Duration {
 	return time.Duration(uint64(j.client.Link)%31*32 + j.number%32)
 }
