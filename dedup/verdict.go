@@ -25,15 +25,11 @@ const (
 const (
 	CodeCorruptMessage          = 2
 	CodeUnknownTopicOrPartition = 3
-	CodeLeaderNotAvailable      = 5
 	CodeNotLeader               = 6
 	CodeRequestTimedOut         = 7
-	CodeNetworkException        = 13
-	CodeNotEnoughReplicas       = 19
 	CodeNotEnoughAfterAppend    = 20
 	CodeOutOfOrderSequence      = 45
 	CodeInvalidProducerEpoch    = 47
-	CodeKafkaStorageError       = 56
 	CodeUnknownProducerID       = 59
 	CodeUnknownTopicID          = 100
 )

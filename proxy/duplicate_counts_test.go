@@ -333,6 +333,6 @@ func TestTheFirstConflictIsNoticed(t *testing.T) {
 		b.IDs = "1"
 		write(r.Dial(t), b)
 	}
-	Expect(t, "topic", r.SaidOnce(t, "sends messages with a known id", "conflict=reject").Topic, Topic)
+	Expect(t, "topic", r.SaidOnce(t, "sends messages with a known id", "remove conflict=drop").Topic, Topic)
 	Expect(t, "counted", counted(r), map[string]uint64{"conflicts": 1})
 }

@@ -135,14 +135,14 @@ func TestMissingTopicIDsAreNamed(t *testing.T) {
 	}
 }
 
-// Oncegate may not ask whether a topic is compacted. A rule by content is enforced all the same.
+// A service does not tell anybody whether a topic is compacted. A rule by content is enforced all the same.
 func TestContentWithoutDescribeConfigs(t *testing.T) {
 	t.Parallel()
 	r := NewKeyedRig(t)
 	r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.KeepControl()
 		a := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
-		a.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorCode: 29}}
+		a.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorCode: 42}}
 		return a, nil, true
 	})
 	twice(r, t)

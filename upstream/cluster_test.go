@@ -404,7 +404,7 @@ func TestNobodyWaitsForADial(t *testing.T) {
 	defer asking.Wait()
 	defer close(giveUp)
 	for range 20 {
-		asking.Go(func() { c.Compacts("orders") })
+		asking.Go(func() { c.Ask(AboutSettings([]string{"orders"}, "cleanup.policy"), false) })
 	}
 	eventually(t, "the dials hang", func() bool { return begun.Load() >= 3*maxLinks })
 	c.Move("another")

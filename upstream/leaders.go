@@ -39,11 +39,6 @@ func (c *Cluster) leaderAddr(topic string, index int32) (string, error) {
 	return "", fmt.Errorf("can't find out the leader of %s/%d: %w", topic, index, err)
 }
 
-// logOf returns a log that asks for the leader and opens a new connection each time. It is for rare work.
-func (c *Cluster) logOf(topic string, index int32) kafkalog.Log {
-	return kafkalog.Uncached(c, topic, index)
-}
-
 // Leaders returns the way to the partitions' leaders, for reading their logs.
 func (c *Cluster) Leaders() kafkalog.Brokers { return leaderBrokers{c, c.dialer.cfg.ClientID} }
 

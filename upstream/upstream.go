@@ -17,7 +17,7 @@ import (
 type Config struct {
 	Brokers     []string      // bootstrap addresses, host:port
 	ClientID    string        // client.id of Oncegate's own requests
-	DialTimeout time.Duration // for one attempt: resolving, connecting, TLS and SASL together
+	DialTimeout time.Duration // for one attempt, after its lookup: connecting, TLS and SASL together
 	TLS         *TLS          // nil for plaintext
 	SASL        SASL          // if empty, clients log in to the brokers themselves, through Oncegate
 	// RefreshInterval is how often Oncegate asks for the list of brokers and topics, if there
@@ -53,9 +53,6 @@ func (c Config) withDefaults() Config {
 	}
 	if c.RefreshInterval <= 0 {
 		c.RefreshInterval = 30 * time.Second
-	}
-	if c.Network == nil {
-		c.Network = dial.TCP
 	}
 	if c.Jitter == nil {
 		c.Jitter = rand.N[time.Duration]

@@ -44,7 +44,7 @@ func (d *loanDialogue) run(t *testing.T, td *datadriven.TestData) string {
 	case "send":
 		d.letters, d.own = letters, Slot{ProducerID: 1, Epoch: int16(args["epoch"]), First: args["seq"]}
 	case "kill":
-		d.table = NewTable(NewWindow(16, 0))
+		d.table = NewTable(NewWindow(16))
 		return "ok\n"
 	case "reconnect":
 		d.link++

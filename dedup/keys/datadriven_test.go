@@ -24,11 +24,11 @@ func TestRules(t *testing.T) {
 			return
 		}
 		if strings.Contains(path, "loans") {
-			d := &loanDialogue{table: NewTable(NewWindow(16, 0))}
+			d := &loanDialogue{table: NewTable(NewWindow(16))}
 			datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string { return d.run(t, td) })
 			return
 		}
-		d := &dialogue{table: NewTable(NewWindow(4, 0))}
+		d := &dialogue{table: NewTable(NewWindow(4))}
 		datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string { return d.run(t, td) })
 	})
 }
@@ -92,7 +92,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		return d.submit(s)
 	case "sweep": // a second passes; what was stored before a time is forgotten
 		d.table.stored.Sweep(before+10, before)
-		return fmt.Sprintf("%d keys are known, %d were dropped early\n", d.table.stored.Len(), d.table.stored.Dropped())
+		return fmt.Sprintf("%d keys are known, %d were dropped early\n", d.table.stored.Len(), d.table.stored.dropped)
 	}
 	n, err := strconv.Atoi(strings.TrimPrefix(words[0], "#"))
 	if err != nil || n < 1 || n > len(d.said) {

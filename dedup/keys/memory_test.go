@@ -49,6 +49,17 @@ func (d *memoryDialogue) run(t *testing.T, td *datadriven.TestData) string {
 			d.words = append(d.words, word)
 			d.m.Add(id, parse(word).Key, Place{})
 		}
+	case "grow": // up to so many keys
+		var most int
+		fmt.Sscan(words[0], &most)
+		d.m.GrowUpTo(most)
+	case "admits": // a batch
+		var batch []Record
+		for _, word := range words {
+			batch = append(batch, parse(word))
+		}
+		table := NewTableIn(d.m)
+		return fmt.Sprintf("%t, with room for %d and %.0f%% full\n", table.Admits(batch, 0), d.m.Room(), 100*table.Fill())
 	case "at":
 		fmt.Sscan(words[0], &d.now)
 		d.now *= 1000
@@ -121,6 +132,35 @@ func TestMemory(t *testing.T) {
 	})
 }
 
+// Growing changes no answer, also for a key with several copies, and after keys were forgotten.
+func TestAGrownMemoryEqualsALargeOne(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		most := rapid.IntRange(3, 200).Draw(t, "most")
+		grown, large := NewMemory(3, 0), NewMemory(most, 0)
+		grown.GrowUpTo(most)
+		keyOf := func(n uint64) Key { return Key{n * 0x9e3779b97f4a7c15, 1} }
+		added := rapid.SliceOfN(rapid.Uint64Range(1, 60), 100, 400).Draw(t, "keys")
+		for _, m := range []*Memory{grown, large} {
+			setRules(m, 0, "*=10")
+			for i, n := range added {
+				m.Sweep(int64(i) * 100)
+				m.Meet([16]byte{1}, "a", 0)
+				m.Add([16]byte{1}, keyOf(n), Place{Offset: int64(i), Fine: Fine{1}})
+			}
+		}
+		for _, n := range added {
+			got, isKnown := grown.Find(keyOf(n))
+			if want, ok := large.Find(keyOf(n)); got != want || isKnown != ok || grown.Dropped() != large.Dropped() {
+				t.Fatalf("key %d is at %v, want %v; %d dropped, want %d", n, got, want, grown.Dropped(), large.Dropped())
+			}
+		}
+	})
+	if size := KeyBytes + unsafe.Sizeof(Fine{}); size != FineKeyBytes {
+		t.Errorf("a key with its Fine takes %d bytes", size)
+	}
+}
+
 func TestMemoryIsSmall(t *testing.T) {
 	t.Parallel()
 	m := NewMemory(1000, 0)
@@ -160,7 +200,7 @@ func TestKeyWithTwoContents(t *testing.T) {
 // BenchmarkFullMemory stores keys when each of them pushes out an old one.
 func BenchmarkFullMemory(b *testing.B) {
 	const room = 64 << 20 / KeyBytes
-	for name, table := range map[string]*Table{"window": NewTable(NewWindow(room, 0)), "memory": NewTableIn(NewMemory(room, 0))} {
+	for name, table := range map[string]*Table{"window": NewTable(NewWindow(room)), "memory": NewTableIn(NewMemory(room, 0))} {
 		batch, n := make([]Record, 100), uint64(0)
 		store := func() {
 			for i := range batch {

@@ -59,7 +59,7 @@ type process struct {
 const lent = 1 // the producer's id
 
 func (c reuseCase) start() *reuseWorld {
-	return &reuseWorld{reuseCase: c, processes: []*process{{table: NewTable(NewWindow(16, 0))}}, ids: lent}
+	return &reuseWorld{reuseCase: c, processes: []*process{{table: NewTable(NewWindow(16))}}, ids: lent}
 }
 
 func (w *reuseWorld) own(p *process) Slot {
@@ -107,7 +107,7 @@ func (w *reuseWorld) actions() (all []model.Action) {
 			if w.kills--; !w.lives {
 				w.processes = nil
 			}
-			w.processes = append(w.processes, &process{table: NewTable(NewWindow(16, 0)), batch: w.told, from: int64(len(w.partition.log))})
+			w.processes = append(w.processes, &process{table: NewTable(NewWindow(16)), batch: w.told, from: int64(len(w.partition.log))})
 		})
 	}
 	return all

@@ -29,7 +29,7 @@ func Shared(batch []Record, held []Held, newSlot Slot) (t *Table, claimed bool) 
 	if !onlyNewSlot { // a turn may store a record again, under a synthetic id; that must not push another id out
 		size *= 2
 	}
-	t = NewTable(NewWindow(size, 0))
+	t = NewTable(NewWindow(size))
 	t.shared = true
 	var claims map[Slot]*Claim
 	for i, r := range batch {

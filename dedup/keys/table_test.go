@@ -14,7 +14,7 @@ func TestManyKeysComeTwice(t *testing.T) {
 		batch[i].Key = Key{uint64(i % n), 1}
 	}
 	began := processorTime(t)
-	v := NewTable(NewWindow(1, 0)).Submit(batch, Slot{})
+	v := NewTable(NewWindow(1)).Submit(batch, Slot{})
 	if took := processorTime(t) - began; took > 5*time.Second || len(v.Write) != n {
 		t.Errorf("Submit took %v, and %d records are written", took, len(v.Write))
 	}
@@ -23,7 +23,7 @@ func TestManyKeysComeTwice(t *testing.T) {
 // A key was forgotten and claimed again. After a restart with a longer window, or with more room,
 // it is both stored and pending. Its claim must still come to an end.
 func TestKeyThatIsStoredAndPending(t *testing.T) {
-	stored, batch := NewWindow(4, 0), []Record{{Key: Key{1}}}
+	stored, batch := NewWindow(4), []Record{{Key: Key{1}}}
 	stored.Add(Key{1}, Place{})
 	table := NewTable(stored)
 	c := table.Restore(Slot{ProducerID: 1}, 1, batch)
@@ -49,7 +49,7 @@ func processorTime(t *testing.T) time.Duration {
 
 // A claim's ids may move to other claims one by one. The journal must still get those that remain.
 func TestClaimIsListedWithoutItsFirstID(t *testing.T) {
-	table := NewTable(NewWindow(10, 0))
+	table := NewTable(NewWindow(10))
 	batch := []Record{{Key: Key{1}}, {Key: Key{2}}}
 	claim := table.Submit(batch, Slot{ProducerID: 1}).Claim
 	table.Found(table.Restore(claim.Slot, claim.At, batch[:1]), nil, -1)
@@ -61,7 +61,7 @@ func TestClaimIsListedWithoutItsFirstID(t *testing.T) {
 // An id has moved from one claim to another. The first slot then turns out to be empty.
 func TestOldClaimFreesNoIDOfAnother(t *testing.T) {
 	batch := []Record{{Key: Key{1, 1}, Mark: 1}}
-	table := NewTable(NewWindow(1, 0))
+	table := NewTable(NewWindow(1))
 	old := table.Submit(batch, Slot{ProducerID: 1}).Claim
 	current := table.Restore(Slot{ProducerID: 2}, 1, batch)
 	table.Found(old, nil, -1)

@@ -89,7 +89,7 @@ type client struct {
 }
 
 func newWorld(clients ...string) *world {
-	w := &world{table: NewTable(NewWindow(8, 0))}
+	w := &world{table: NewTable(NewWindow(8))}
 	for _, c := range clients {
 		w.clients = append(w.clients, &client{want: c})
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// FaultsElsewhere returns the faults that will certainly stop an Oncegate on another machine. given
+// FaultsElsewhere returns the faults that will certainly stop an Oncegate in another pod. given
 // holds its variables by name. If complete is false, that Oncegate may have more variables.
 // FaultsElsewhere opens none of the files that they name.
 func FaultsElsewhere(given map[string]string, complete bool) Faults {
@@ -20,7 +20,7 @@ func FaultsElsewhere(given map[string]string, complete bool) Faults {
 		return faults
 	}
 	values = cleanAll(values)
-	environ := []string{"AWS_REGION=elsewhere"} // EKS adds it to pods
+	environ := []string{inPodVar + "=elsewhere", "AWS_REGION=elsewhere"} // EKS adds the region
 	for name := range values {
 		switch {
 		case !isSetting(name):

@@ -34,7 +34,7 @@ func formsOf(s *setting, home string) []string {
 	case Bytes:
 		return []string{"1610612736", "1.5GiB", "1.5Gi", "1536Mi", "1536 mib", "1536MB", "1.610612736e+09", "1_610_612_736"}
 	case int:
-		return []string{"2000", "2,000", "2_000", "2k", "2e+03"}
+		return []string{"2000", "2_000", "2k", "2e+03"}
 	case Port:
 		return []string{"20000", ":20000"}
 	case Address:

@@ -138,16 +138,26 @@ func TestAWrongRuleIsToldWhatToWrite(t *testing.T) {
 	}
 }
 
-// Earlier releases start with these rules.
+// These rules are valid, but probably not meant.
 func TestDoubtfulRulesKeepTheirMeaning(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ topics, header, warning string }{
-		{".*", "id", "write *"}, {"orders-.*", "id", "write orders-*"}, {"a", `"id"`, "write header:id"}, {"a", "id.*", "regular expression"},
+		{".*", "id", "write *"}, {"orders-.*", "id", "write orders-*"},
 		{"a", "source+id", "write header:source+header:id"}, {"a", "source,id", "write header:source+header:id"},
 	} {
 		got, warnings, err := loadRules(c.topics + " header:" + c.header + " enforce")
 		if r := got.IdempotencyKeys[0]; err != nil || string(r.Topics) != c.topics || r.By != "header" || r.Header != c.header || !strings.Contains(warnings, c.warning) {
 			t.Errorf("%v: %#v, %q, %v", c, r, warnings, err)
+		}
+	}
+}
+
+// Such a rule would find no ids.
+func TestABrokenHeaderNameIsRefused(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{`"id"`: "write header:id", "id.*": "regular expression"} {
+		if _, _, err := loadRules("a header:" + name + " enforce"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
@@ -168,14 +178,16 @@ func TestRulesFilesAsEditorsSaveThem(t *testing.T) {
 	}
 	for _, saved := range []string{
 		text, "\ufeff" + text, strings.ReplaceAll(text, "\n", "\r\n"), strings.ReplaceAll(text, "\n", "\r"),
-		utf16(unicode.LittleEndian, unicode.UseBOM), utf16(unicode.BigEndian, unicode.UseBOM), utf16(unicode.LittleEndian, unicode.IgnoreBOM),
+		utf16(unicode.LittleEndian, unicode.UseBOM), utf16(unicode.BigEndian, unicode.UseBOM),
 	} {
 		if rules, err := read(saved); err != nil || rules.String() != want {
 			t.Errorf("%q: %v, %v", saved, rules, err)
 		}
 	}
-	if _, err := read(text + utf16(unicode.LittleEndian, unicode.IgnoreBOM)); !strings.Contains(fmt.Sprint(err), "save it as UTF-8") {
-		t.Error(err)
+	for _, before := range []string{"", text} {
+		if _, err := read(before + utf16(unicode.LittleEndian, unicode.IgnoreBOM)); !strings.Contains(fmt.Sprint(err), "UTF-16 that is damaged or has no byte order mark: save it as UTF-8") {
+			t.Error(err)
+		}
 	}
 }
 
@@ -238,7 +250,7 @@ func FuzzRule(f *testing.F) {
 	})
 }
 
-// Release 0.3.0 has no part timestamp. It takes the word for the end of a header's name.
+// Stored digests depend on this; see identity.Parse.
 func TestTimestampBehindAHeaderIsPartOfItsName(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ identity, header, parts, warning string }{
@@ -246,7 +258,6 @@ func TestTimestampBehindAHeaderIsPartOfItsName(t *testing.T) {
 		{"header:device + Timestamp", "device+Timestamp", "", "write timestamp+header:device"},
 		{"header:a+b+TIMESTAMP", "a+b+TIMESTAMP", "", "write timestamp+header:a+header:b"},
 		{"header:device+Timestamp+Content", "", "header:device+Timestamp+content", "write timestamp+header:device"},
-		{"header:^device+timestamp", "^device+timestamp", "", "regular expression"},
 	} {
 		cfg, warnings, err := loadRules("a " + c.identity + " enforce")
 		if err != nil {

@@ -97,12 +97,6 @@ func TestProperties(t *testing.T) {
 			same: isClient + "SASL_OAUTH_CA_FILE=DATA/trust.jks"},
 		{name: "librdkafka with the endpoint's CA", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.location=DATA/root.pem",
 			same: isClient + "SASL_OAUTH_CA_FILE=DATA/root.pem"},
-		{name: "the endpoint's CA is absent", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.location=DATA/absent.pem",
-			same: isClient, warning: "https.ca.location names no file"},
-		{name: "the endpoint's CA is no certificate", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.pem=hush",
-			same: isClient, warning: "https.ca.pem is ignored"},
-		{name: "the endpoint's CA is a provider's", text: tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\nhttps.ca.location=${env:CA}\nconfig.providers=env",
-			same: isClient, warning: "https.ca.location"},
 		{name: "variables replace a login with a CA and an audience", text: tokenLogin + `oauth.audience=kafka oauth.ssl.truststore.location="DATA/absent.p12" oauth.ssl.truststore.password=hush2;`,
 			variables: "SASL_TOKEN_URL=https://idp/t | SASL_CLIENT_ID=c | SASL_CLIENT_SECRET=hush", same: isClient, warning: "set UPSTREAM_SASL_AUDIENCE"},
 		{name: "a token in a file", text: tokenLogin + ";\nsasl.oauthbearer.token.endpoint.url=file:///run/token", same: isToken + "SASL_TOKEN_FILE=/run/token"},
@@ -172,7 +166,10 @@ func exact(c *Config) map[string]string {
 
 func TestPropertiesThatAreRefused(t *testing.T) {
 	t.Parallel()
+	const endpoint = tokenLogin + "clientId=c clientSecret=hush;\nsasl.oauthbearer.token.endpoint.url=https://idp/t\n"
 	for text, want := range map[string]string{
+		endpoint + "https.ca.location=DATA/absent.pem":                           "is from https.ca.location",
+		endpoint + "https.ca.location=${env:CA}\nconfig.providers=env":           "https.ca.location gets its value from config.providers",
 		"bootstrap.servers=a:1\nsecurity.protocol=TLS hush":                      "security.protocol must be PLAINTEXT, SSL,",
 		overTLS + "ssl.cipher.suites=TLS_AES_256_GCM_SHA384":                     "can't honour the security property ssl.cipher.suites",
 		overTLS + "ssl.engine.factory.class=com.example.Spiffe":                  "can't honour the security property ssl.engine.factory.class",
@@ -237,31 +234,30 @@ func TestValuesNameTheProperty(t *testing.T) {
 	}
 }
 
-// Release 0.3.0 ignores librdkafka's properties for these CAs, and works if the system trusts the endpoint.
-func TestSystemCAsForTheTokenEndpoint(t *testing.T) {
+// The system's CAs are not trusted beside those that the user names.
+func TestOnlyTheNamedCAsForTheTokenEndpoint(t *testing.T) {
 	t.Parallel()
 	const endpoint = ";\nsasl.oauthbearer.token.endpoint.url=https://idp/t\n"
 	root, err := os.ReadFile("certs/testdata/root.pem")
 	if err != nil {
 		t.Fatal(err)
 	}
-	system, err := x509.SystemCertPool()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for text, want := range map[string]*x509.CertPool{
-		endpoint + "https.ca.location=DATA/root.pem":          system,
-		` ssl.truststore.location="DATA/root.pem"` + endpoint: x509.NewCertPool(),
-	} {
+	want := x509.NewCertPool()
+	want.AppendCertsFromPEM(root)
+	for _, text := range []string{endpoint + "https.ca.location=DATA/root.pem", ` ssl.truststore.location="DATA/root.pem"` + endpoint} {
 		environ, _ := withProperties(t, tokenLogin+"clientId=c clientSecret=hush"+text, "")
 		c, _, err := Load(environ)
 		if err != nil {
 			t.Fatal(err)
 		}
-		want.AppendCertsFromPEM(root)
 		got, err := c.TokenCAs(zap.NewNop()).Config("")
 		if err != nil || !got.RootCAs.Equal(want) {
 			t.Errorf("%q: other CAs, or %v", text, err)
 		}
+	}
+	environ, _ := withProperties(t, tokenLogin+"clientId=c clientSecret=hush"+endpoint+"https.ca.pem=hush", "")
+	c, _, _ := Load(environ)
+	if _, err := c.TokenCAs(zap.NewNop()).Config(""); err == nil {
+		t.Error("text that is no certificate is accepted")
 	}
 }

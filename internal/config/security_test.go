@@ -91,7 +91,7 @@ func TestUpstreamSASL(t *testing.T) {
 	}
 }
 
-// The warning about a listener for other machines depends on its protection.
+// A listener for other machines causes a warning without encryption. It is refused if it lends Oncegate's rights to strangers.
 func TestListenersBeyondLoopback(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -110,9 +110,9 @@ func TestListenersBeyondLoopback(t *testing.T) {
 		{beyond + encrypted + users + upstream, ""},
 		{beyond + encrypted + certificates + upstream, ""},
 		{beyond, "encryption"},
-		{beyond + upstream, "encryption authentication"},
+		{beyond + upstream + "LISTEN_OPEN=on", "encryption"},
 		{beyond + users + upstream, "encryption"},
-		{beyond + encrypted + upstream, "authentication"},
+		{beyond + encrypted + upstream + "LISTEN_OPEN=on", ""},
 	} {
 		_, warnings, err := Load(append(strings.Fields(c.set), "UPSTREAM_BROKERS=a:1"))
 		var without []string
@@ -122,6 +122,25 @@ func TestListenersBeyondLoopback(t *testing.T) {
 		}
 		if err != nil || strings.Join(without, " ") != c.want {
 			t.Errorf("%s: %q, %v", c.set, warnings, err)
+		}
+	}
+	properties := filepath.Join(t.TempDir(), "client.properties")
+	text := "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=u\nsasl.password=p\n"
+	if err := os.WriteFile(properties, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, set := range []string{
+		beyond + upstream,
+		beyond + encrypted + upstream + "LISTEN_OPEN=off",
+		beyond + "UPSTREAM_TLS=on UPSTREAM_TLS_CERT_FILE=" + file + " UPSTREAM_TLS_KEY_FILE=" + file,
+		beyond + "UPSTREAM_PROPERTIES_FILE=" + properties,
+		"LISTEN_ADDRESS=:9092 ADVERTISED_HOST=localhost " + upstream,
+	} {
+		_, _, err := Load(append(strings.Fields(set), "UPSTREAM_BROKERS=a:1"))
+		for _, way := range []string{"LISTEN_SASL_FILE", "LISTEN_TLS_CLIENT_CA_FILE", "LISTEN_OPEN=on"} {
+			if err == nil || !strings.Contains(err.Error(), way) {
+				t.Errorf("%s: the error does not name %s: %v", set, way, err)
+			}
 		}
 	}
 	_, _, err := Load([]string{"UPSTREAM_BROKERS=a:1", "LISTEN_SASL_FILE=/nowhere"})

@@ -151,7 +151,7 @@ func (c *costRun) sendWithRepeats(s *letterSubject, repeats bool) (costLine, err
 			id = s.next
 			s.next++
 		}
-		r := &kgo.Record{Key: strconv.AppendInt(nil, int64(id%1000), 10), Value: value, Headers: []kgo.RecordHeader{{Key: "id", Value: strconv.AppendInt(nil, int64(id), 10)}}}
+		r := &kgo.Record{Key: strconv.AppendInt(nil, int64(id%1000), 10), Value: value, Headers: []kgo.RecordHeader{{Key: "id", Value: strconv.AppendInt(nil, int64(id+1), 10)}}}
 		s.client.Produce(context.Background(), r, func(_ *kgo.Record, err error) {
 			took[i] = time.Since(sent).Seconds() * 1e3
 			if err != nil {

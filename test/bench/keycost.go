@@ -349,7 +349,7 @@ func (c *costRun) send(row *costRow, s *costSubject, first, count, rate int) (co
 		return costLine{}, err
 	}
 	own, store := s.proc.cpu(), s.store.cpu()
-	l, err := c.senders[row.client].send(s.addr, s.topic, first, count, rate)
+	l, err := c.senders[row.client].send(s.addr, s.topic, first+1, count, rate) // 0 is no id
 	if err != nil {
 		return l, err
 	}

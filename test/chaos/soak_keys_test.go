@@ -87,7 +87,7 @@ func (l *keyLane) produce(ctx context.Context) error {
 	for ticks := time.Tick(2 * tick); ctx.Err() == nil; <-ticks {
 		n := l.sent.Add(1) - 1
 		message := func(partition int64) *kgo.Record { // all have the same value
-			return &kgo.Record{Partition: int32(partition % partitions), Key: fmt.Append(nil, n), Value: []byte("equal"), Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, n)}}}
+			return &kgo.Record{Partition: int32(partition % partitions), Key: fmt.Append(nil, n), Value: []byte("equal"), Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, n+1)}}}
 		}
 		clients[0].Produce(context.Background(), message(n), func(_ *kgo.Record, err error) {
 			if err != nil {

@@ -1,8 +1,11 @@
 package chart
 
 import (
+	"bytes"
 	"encoding/json"
+	"os"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/config"
@@ -57,6 +60,27 @@ func TestSchemaTakesEachKindOfID(t *testing.T) {
 		for _, rule := range []string{"a " + k.Example() + "+header:b enforce", "a header:b enforce compare=" + k.Example()} {
 			if !pattern.MatchString(rule) {
 				t.Errorf("the chart refuses %q", rule)
+			}
+		}
+	}
+}
+
+// The chart and the binary read the same words as LISTEN_OPEN=on, and as no login.
+func TestChartKnowsTheWordsOfASwitch(t *testing.T) {
+	t.Parallel()
+	template, err := os.ReadFile(chartDir + "templates/gateway/_login.tpl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for setting, means := range map[string]func(config.Config) bool{
+		"LISTEN_OPEN":             func(c config.Config) bool { return bool(c.ListenOpen) },
+		"UPSTREAM_SASL_MECHANISM": func(c config.Config) bool { return c.UpstreamSASLMechanism == "" },
+	} {
+		list := regexp.MustCompile(setting + ` \(list (.*?)\)`).Find(template)
+		for word := range strings.FieldsSeq("on true t yes y 1 enable enabled off false f no n 0 disable disabled none") {
+			c, _, err := config.Load([]string{"UPSTREAM_BROKERS=kafka:9092", setting + "=" + word})
+			if chart, binary := bytes.Contains(list, []byte(`"`+word+`"`)), err == nil && means(c); chart != binary {
+				t.Errorf("%s=%s: the chart has the word: %v; the binary: %v", setting, word, chart, binary)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package compat
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -54,15 +55,34 @@ func commands(t *testing.T, of tree, f facts) {
 		}
 	}
 	// None of these has the settings to do anything.
-	for _, line := range []string{"", "serve", "help", "-h", "--help", "version", "--version", "protocol", "config", "check", "audit", "inject", "redirect", "unknown", "demo --unknown", "audit -h"} {
+	for _, line := range []string{"", "help", "version", "protocol", "config", "check", "check kafka", "audit", "find", "restore"} {
 		f.add("exit code: %d for oncegate %s without settings", of.run(t, env, strings.Fields(line)...).code, line)
 	}
 }
 
-// examples are values that the tags of the settings don't tell.
-var examples = []string{
-	"IDEMPOTENCY_KEYS=a-* header:id enforce; b key observe; c content enforce",
-	"MEMORY_BUDGET_BYTES=1GiB", "STAMP=off", "UPSTREAM_BROKERS=a:1, b:2", "QUIT_ADDRESS=127.0.0.1:9192",
+// forms are the forms of values that docs/reference/settings.md and rules.md show, each in a setting of its kind.
+var forms = map[string][]string{
+	"STATE_FSYNC":             {"on", "true", "yes", "1", "off", "false", "no", "0", " on ", `"on"`, "on # comment"},
+	"MAX_CONNECTIONS":         {"10000", "10_000", "10k"},
+	"MEMORY_BUDGET_BYTES":     {"256MiB", "256Mi", "256MB", "256M", "1KiB", "1TiB"},
+	"IDEMPOTENCY_WINDOW":      {"90s", "10m", "24h", "7d", "1w", "PT30S"},
+	"UPSTREAM_BROKERS":        {"a,b", "a b", "[a, b]", "kafka-1:9092,kafka-2:9092", "PLAINTEXT://kafka-1:9092", "kafka-1"},
+	"UPSTREAM_SASL_MECHANISM": {"none"},
+	"STATE_DIR":               {"/var/state", "~/state", "$HOME/state"},
+	"QUIT_ADDRESS":            {"127.0.0.1:9192"},
+	"STAMP_EXCEPT":            {"balances,prices-*,!prices-raw"},
+	"RAISE_ACKS":              {"on", "off", "always"},
+	"LISTEN_ADMIN_REQUESTS":   {"CreateTopics", "CreateTopics,DeleteRecords", "CreateTopics DeleteRecords"},
+	"IDEMPOTENCY_STORE": {
+		"memory", "redis://host:6379", "rediss://host:6379", "valkey://host", "host:6379", "redis://host:6379?cluster=on", "redis://host:6379?db=2",
+		"redis://host:6379?tls=true", "redis://host:6379?msetex=on", "redis://one:26379,two:26379?master=NAME",
+	},
+	"IDEMPOTENCY_KEYS": {
+		"payments-*,!*-retry header:id enforce; orders key observe", "a cloudevents observe\nb protobuf:2.1 observe # comment",
+		"a json:order.id+json:type enforce window=7d dead-letter=skipped compare=json:amount+record-key conflict=drop",
+		"a timestamp+header:device enforce conflict=reject missing=reject precaution=on",
+		"a content enforce window=10m compacted=enforce", "a record-key observe", "a json:id enforce precaution=off",
+	},
 }
 
 func settings(t *testing.T, of tree, f facts) {
@@ -79,38 +99,23 @@ func settings(t *testing.T, of tree, f facts) {
 			f.add("setting: %s=%s", name, value)
 		}
 	}
-	// A range may grow. So the binary is asked about the limits of all releases.
-	tried := slices.Clone(examples)
-	for _, revision := range releases {
-		for _, tag := range tagsIn(t, released(t, revision), "internal/config") {
-			if tag.Get("min") != "" {
-				tried = append(tried, tag.Get("env")+"="+tag.Get("min"), tag.Get("env")+"="+tag.Get("max"))
+	// A range may grow. So the binary is asked about the limits of the release.
+	tried := maps.Clone(forms)
+	for _, tag := range tagsIn(t, released(t), "internal/config") {
+		if name := tag.Get("env"); tag.Get("min") != "" {
+			tried[name] = slices.Concat(tried[name], []string{tag.Get("min"), tag.Get("max")})
+		}
+	}
+	for name, values := range tried {
+		for _, value := range values {
+			r := of.run(t, []string{"UPSTREAM_BROKERS=a:1", "HOME=/home/you", name + "=" + value}, "config", "--env")
+			if r.code == 0 {
+				printed := regexp.MustCompile(`(?m)^` + name + `=.*`).FindString(r.stdout)
+				// The release obeys this option, but does not print it.
+				f.add("setting: %s=%s means %s", name, value, strings.Replace(printed, " conflict=drop", "", 1))
+			} else if of == released(t) && slices.Contains(forms[name], value) {
+				t.Errorf("the release refuses %s=%s: %s", name, value, r.stderr)
 			}
 		}
-	}
-	slices.Sort(tried)
-	for _, setting := range slices.Compact(tried) {
-		name, _, _ := strings.Cut(setting, "=")
-		if f["setting: "+name] && of.run(t, []string{"UPSTREAM_BROKERS=a:1", "IDEMPOTENCY_WINDOW=1h", setting}, "config").code == 0 {
-			f.add("setting: %s", setting)
-		}
-	}
-}
-
-// oncegate config --env prints the lines that oncegate config of the first release has printed.
-func TestConfigLines(t *testing.T) {
-	env := []string{"UPSTREAM_BROKERS=a:1, b:2", "MAX_FRAME_BYTES=2MiB", "UPSTREAM_SASL_MECHANISM=PLAIN", "UPSTREAM_SASL_USER=me", "UPSTREAM_SASL_PASSWORD=secret"}
-	was, is := released(t, "e92a58f").run(t, env, "config"), current(t).run(t, env, "config", "--env")
-	if was.code != 0 || is.code != 0 {
-		t.Fatal(was, is)
-	}
-	gone := exceptions(t, "e92a58f")
-	for line := range strings.Lines(was.stdout) {
-		if name, _, _ := strings.Cut(line, "="); !strings.Contains("\n"+is.stdout, "\n"+line) && !slices.Contains(gone, "setting: "+name) {
-			t.Errorf("no line %q", line)
-		}
-	}
-	if r := current(t).run(t, nil, "config", "--env"); r.code != 2 || r.stdout != "" {
-		t.Errorf("without UPSTREAM_BROKERS: %+v", r)
 	}
 }

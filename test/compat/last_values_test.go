@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // This file has the stories of what Oncegate stores to keep the last value of a record key right.
@@ -42,7 +44,15 @@ const compacted = "by-header"
 func writeChecked(t *testing.T, s *stage) {
 	s.kafka.compact(t, compacted)
 	s.storesAgain(t, message{topic: compacted, id: "1", key: "a", value: "pay"})
+	s.awaitChecked(t)
 	s.stop(t)
+}
+
+// awaitChecked waits until Oncegate has written the entry, soon after the topic's first batch. A fixture's entries don't expire
+// until then.
+func (s *stage) awaitChecked(t *testing.T) {
+	name := fmt.Sprintf("oncegate:checked:%x", topicID(compacted))
+	wait.Until(t, name+" is used", func() bool { return s.store.TTL(t.Context(), name).Val() > 0 })
 }
 
 // checkChecked checks that Oncegate continues the entry. If it could not read it, or took it for that of another
@@ -53,10 +63,7 @@ func checkChecked(t *testing.T, s *stage) {
 	must(t, err)
 	s.kafka.compact(t, compacted)
 	s.storesAgain(t, message{topic: compacted, id: "2", key: "b", value: "pay"})
-	// A fixture's entries don't expire until an Oncegate has renewed them.
-	if s.store.TTL(t.Context(), name).Val() <= 0 {
-		t.Errorf("%s is not used", name)
-	}
+	s.awaitChecked(t)
 	if is := s.store.Get(t.Context(), name).Val(); is != was {
 		t.Errorf("%s was %q, and is %q", name, was, is)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
-// Two pods of 0.9.0 claim each id by itself, and two of this tree claim groups. All four send the same ids at the
-// same moment, in overlapping batches. The control is a topic without a rule.
+// Two pods of the release and two of this tree send the same ids at the same moment, in overlapping batches. Only
+// this tree's pods have msetex=on. The control is a topic without a rule.
 func TestPodsOfTwoReleasesRace(t *testing.T) {
 	t.Parallel()
 	const rounds, size, ownBatches = 40, 100, 5
@@ -26,7 +26,7 @@ func TestPodsOfTwoReleasesRace(t *testing.T) {
 		}
 		return redis.Whole.Script(command)
 	})
-	k, was, is := newKafka(t), released(t, firstWithDecisions), current(t)
+	k, was, is := newKafka(t), released(t), current(t)
 	var clients []*kgo.Client
 	for _, of := range []tree{was, is, was, is} {
 		url := "redis://" + store

@@ -17,29 +17,32 @@ import (
 
 // releases are the revisions that users may have, the oldest first.
 var releases = []string{
-	"e92a58f",
-	firstWithKeys,
-	"965a731",
-	"5c7dbd42",
-	firstWithLastValues,
+	"e92a58f",  // 0.1.0
+	"fbfb38f",  // 0.2.0
+	"965a731",  // 0.3.0
+	"5c7dbd42", // 0.4.0
+	"99d7c2d2", // 0.5.0
 	"3e18bd91", // 0.6.0
-	firstWithBookmarks,
+	"5220ba8e", // 0.7.0
 	"db18fc32", // 0.8.0
-	firstWithDecisions,
+	"29bf9f12", // 0.9.0
 	"01590bc5", // 0.10.0
+	"07898351", // 0.11.0-dev
 }
 
-// firstWithKeys is the first release that has rules, a shared store and accounts. Its rules have no options.
-const firstWithKeys = "fbfb38f"
+// newest is the only release that is built and run. Of the others, only the fixtures are read.
+var newest = releases[len(releases)-1]
 
-// sinceKeys are that release and the later ones.
-var sinceKeys = releases[slices.Index(releases, firstWithKeys):]
+// since returns a release and the later ones.
+func since(revision string) []string { return releases[slices.Index(releases, revision):] }
 
-// firstWithLastValues is 0.5.0, the first release that stores marks of old records, and since when ids were checked.
-const firstWithLastValues = "99d7c2d2"
-
-// sinceLastValues are that release and the later ones.
-var sinceLastValues = releases[slices.Index(releases, firstWithLastValues):]
+// These are the releases that store a kind of data.
+var (
+	sinceKeys       = since("fbfb38f")  // ids, also in a shared store
+	sinceLastValues = since("99d7c2d2") // marks of old records, and since when ids were checked
+	sinceBookmarks  = since("5220ba8e") // how far a shared store is filled from the topics
+	sinceDecisions  = since("29bf9f12") // decisions on conflicts, and the count of the open ones
+)
 
 const root = "../.."
 
@@ -84,19 +87,29 @@ func current(t *testing.T) tree {
 	return built(t, "current", func() (string, error) { return filepath.Abs(root) })
 }
 
-// released returns a release with the libraries of this tree. So they are compiled only once, and
+// released returns the newest release with the libraries of this tree. So they are compiled only once, and
 // only Oncegate's own changes show.
-func released(t *testing.T, revision string) tree {
-	return edited(t, revision, nil)
+func released(t *testing.T) tree { return edited(t, nil) }
+
+// rollouts runs a test in both directions between the newest release and this tree.
+func rollouts(t *testing.T, test func(t *testing.T, from, to tree)) {
+	t.Parallel()
+	was, is := released(t), current(t)
+	for name, pair := range map[string][2]tree{"forward": {was, is}, "back": {is, was}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, pair[0], pair[1])
+		})
+	}
 }
 
 // edited is like released, with pairs of old and new words replaced in the release's files.
-func edited(t *testing.T, revision string, pairs [][2]string) tree {
+func edited(t *testing.T, pairs [][2]string) tree {
 	t.Helper()
-	name := fmt.Sprintf("%s-%.6x", revision, sha256.Sum256(fmt.Append(read(t, root, "go.mod"), pairs)))
+	name := fmt.Sprintf("%s-%.6x", newest, sha256.Sum256(fmt.Append(read(t, root, "go.mod"), pairs)))
 	return built(t, name, func() (string, error) {
 		return kafka.Cached("compat/"+name, func(dir string) error {
-			if err := export(revision, dir); err != nil {
+			if err := export(newest, dir); err != nil {
 				return err
 			}
 			if err := replaceAll(dir, pairs); err != nil {
@@ -107,7 +120,7 @@ func edited(t *testing.T, revision string, pairs [][2]string) tree {
 	})
 }
 
-// original returns a release with its own libraries, as users have it.
+// original returns a release with its own libraries, as users have it. It writes the fixtures.
 func original(t *testing.T, revision string) tree {
 	return built(t, revision, func() (string, error) {
 		return kafka.Cached("compat/"+revision, func(dir string) error { return export(revision, dir) })

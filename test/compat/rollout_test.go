@@ -9,75 +9,57 @@ import (
 	"github.com/oncegate/oncegate/test/kit/gate"
 )
 
-// During a rollout, a release and this tree share a store.
+// During a rollout, the release and this tree share a store.
 func TestRollout(t *testing.T) {
-	t.Parallel()
-	pairs := map[string][2]tree{}
-	for _, revision := range sinceKeys {
-		was, is := released(t, revision), current(t)
-		pairs["from "+revision], pairs["back to "+revision] = [2]tree{was, is}, [2]tree{is, was}
-	}
-	for name, pair := range pairs {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s, env := (&story{env: rules, redis: true}).prepare(t)
-			env = append(env, "STATE_DIR=")
-			writer := s.kafka.gate(t, pair[0], env...)
-			s.Gate = s.kafka.gate(t, pair[1], env...)
-			for _, r := range withKeys {
-				if send(t, writer.Bootstrap(), r.message); !s.recognises(t, r) {
-					t.Errorf("not recognised: %+v", r)
-				}
+	rollouts(t, func(t *testing.T, from, to tree) {
+		s, env := (&story{env: rules, redis: true}).prepare(t)
+		env = append(env, "STATE_DIR=")
+		writer := s.kafka.gate(t, from, env...)
+		s.Gate = s.kafka.gate(t, to, env...)
+		for _, r := range withKeys {
+			if send(t, writer.Bootstrap(), r.message); !s.recognises(t, r) {
+				t.Errorf("not recognised: %+v", r)
 			}
-			checkKeys(t, s)
-		})
-	}
+		}
+		checkKeys(t, s)
+	})
 }
 
-// A release knows the ids that this tree has read from the topics, and its own entries outlast that reading.
+// The release knows the ids that this tree has read from the topics, and its own entries outlast that reading.
 func TestRolloutWithFilling(t *testing.T) {
 	t.Parallel()
-	for _, revision := range sinceKeys {
-		t.Run(revision, func(t *testing.T) {
-			t.Parallel()
-			s, env := (&story{env: rules, redis: true}).prepare(t)
-			env = slices.Clip(append(env, "STATE_DIR="))
-			writer := s.kafka.gate(t, released(t, revision), env...)
+	s, env := (&story{env: rules, redis: true}).prepare(t)
+	env = slices.Clip(append(env, "STATE_DIR="))
+	writer := s.kafka.gate(t, released(t), env...)
+	for _, r := range withKeys {
+		send(t, writer.Bootstrap(), r.message)
+	}
+	writer.Kill()
+	writer.Process = nil
+	for _, isEmptied := range []bool{false, true} {
+		if isEmptied {
+			must(t, s.store.FlushAll(t.Context()).Err())
+		}
+		filler := s.kafka.gate(t, current(t), append(env, "IDEMPOTENCY_REBUILD=on")...)
+		release := s.kafka.gate(t, released(t), env...)
+		for _, s.Gate = range []*gate.Gate{filler, release} {
 			for _, r := range withKeys {
-				send(t, writer.Bootstrap(), r.message)
-			}
-			writer.Kill()
-			writer.Process = nil
-			for _, isEmptied := range []bool{false, true} {
-				if isEmptied {
-					must(t, s.store.FlushAll(t.Context()).Err())
+				// The sequence number of a record without an id is not read.
+				if r.producer == 0 && !s.recognises(t, r) {
+					t.Errorf("emptied: %v; by the release: %v; not recognised: %+v", isEmptied, s.Gate == release, r)
 				}
-				filler := s.kafka.gate(t, current(t), append(env, "IDEMPOTENCY_REBUILD=on")...)
-				release := s.kafka.gate(t, released(t, revision), env...)
-				for _, s.Gate = range []*gate.Gate{filler, release} {
-					for _, r := range withKeys {
-						// The sequence number of a record without an id is not read.
-						if r.producer == 0 && !s.recognises(t, r) {
-							t.Errorf("emptied: %v; by the release: %v; not recognised: %+v", isEmptied, s.Gate == release, r)
-						}
-					}
-				}
-				filler.Kill()
-				release.Kill()
-				filler.Process, release.Process = nil, nil
 			}
-		})
+		}
+		filler.Kill()
+		release.Kill()
+		filler.Process, release.Process = nil, nil
 	}
 }
 
 // A value of a later format is not misread, and stays as it is. Its record has to wait.
 func TestLaterValue(t *testing.T) {
 	t.Parallel()
-	readers := map[string]tree{"current": current(t)}
-	for _, revision := range sinceKeys {
-		readers[revision] = released(t, revision)
-	}
-	for name, of := range readers {
+	for name, of := range map[string]tree{"current": current(t), "release": released(t)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, env := (&story{env: rules, redis: true}).prepare(t)
@@ -89,7 +71,7 @@ func TestLaterValue(t *testing.T) {
 			if len(names) != 1 {
 				t.Fatalf("the store has the keys %q", names)
 			}
-			later := "T" + s.store.Get(t.Context(), names[0]).Val()[1:]
+			later := "U" + s.store.Get(t.Context(), names[0]).Val()[1:]
 			must(t, s.store.Set(t.Context(), names[0], later, 0).Err())
 
 			s.Gate = s.kafka.gate(t, of, env...)

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -41,18 +40,22 @@ func tagsIn(t *testing.T, of tree, folder string) (tags []reflect.StructTag) {
 	return tags
 }
 
-// jsonTags finds the fields of JSON output, also those that show only in rare cases.
+// outputPage is the page of the manual that has the fields of JSON output.
+const outputPage = "docs/reference/output.md"
+
+// jsonTags finds the documented fields of JSON output, also those that show only in rare cases.
 func jsonTags(t *testing.T, of tree, f facts) {
-	for _, name := range []string{"audit", "check", "demo", "telemetry"} {
-		seen := make(map[string]int)
-		tags := append(tagsIn(t, of, "internal/"+name), tagsIn(t, of, "cmd/oncegate/internal/"+name)...)
-		if name == "audit" {
-			tags = slices.Concat(tags, tagsIn(t, of, "internal/audit/scan"), tagsIn(t, of, "internal/audit/referee"))
-		}
-		for _, tag := range tags {
-			if field, _, _ := strings.Cut(tag.Get("json"), ","); field != "" && field != "-" {
-				seen[field]++
-				f.add("JSON field: %s, use %d in the package %s", field, seen[field], name)
+	for output, folders := range map[string][]string{
+		"audit":      {"internal/audit", "internal/audit/*"},
+		"check":      {"cmd/oncegate/internal/check"},
+		"find":       {"cmd/oncegate/internal/find", "cmd/oncegate/internal/restore"},
+		"/api/state": {"cmd/oncegate/internal/telemetry"},
+	} {
+		for _, folder := range folders {
+			for _, tag := range tagsIn(t, of, folder) {
+				if field, _, _ := strings.Cut(tag.Get("json"), ","); word.MatchString(field) && shown(t, outputPage, field) {
+					f.add("JSON field: %s of %s", field, output)
+				}
 			}
 		}
 	}
@@ -86,14 +89,33 @@ func chartValues(t *testing.T, of tree, f facts) {
 	for path, s := range all {
 		s.tell(path, f)
 	}
-	// Limits and patterns may grow. So each is tried with what the releases take.
-	for _, revision := range releases {
-		for path, was := range schemasOf(t, released(t, revision)) {
-			if s := all[path]; s != nil {
-				s.try(path, was, f)
+	// Limits may grow. So each is tried with what the release takes.
+	for path, was := range schemasOf(t, released(t)) {
+		if s := all[path]; s != nil && was.Minimum != nil && was.Maximum != nil {
+			for _, n := range []int{*was.Minimum, *was.Maximum} {
+				if n >= *cmp.Or(s.Minimum, &n) && n <= *cmp.Or(s.Maximum, &n) {
+					f.add("chart value: %s may be %d", path, n)
+				}
 			}
 		}
 	}
+	for path, text := range chartTexts {
+		if s := all[path]; s != nil && regexp.MustCompile(s.Pattern).MatchString(text) {
+			f.add("chart value: %s may be %q", path, text)
+		} else if of == released(t) {
+			t.Errorf("the release refuses %s: %s", path, text)
+		}
+	}
+}
+
+// chartTexts are texts that the manual shows for values with a pattern.
+var chartTexts = map[string]string{
+	"upstream.brokers[]":             "kafka-1:9092",
+	"container.state.sizeLimit":      "640Mi",
+	"gateway.persistence.size":       "2Gi",
+	"gateway.idempotencyKeys[]":      "payments-*,!*-retry* json:id observe window=7d",
+	"injector.certificates.validity": "2160h",
+	"metrics.podMonitor.interval":    "30s",
 }
 
 // schemasOf returns the schema of each value of the chart, by its path.
@@ -119,7 +141,6 @@ func schemasOf(t *testing.T, of tree) map[string]*schema {
 
 // schema is the part of a JSON schema that says which values are accepted.
 type schema struct {
-	Type             any // a name, or a list of names
 	Enum             []any
 	Minimum, Maximum *int
 	Pattern          string
@@ -129,43 +150,9 @@ type schema struct {
 
 func (s *schema) tell(path string, f facts) {
 	f.add("chart value: %s", path)
-	leaves("", s.Type, func(_ string, name any) {
-		if name != nil {
-			f.add("chart value: %s may be of type %v", path, name)
-		}
-	})
 	for _, v := range s.Enum {
 		f.add("chart value: %s may be %v", path, v)
 	}
-}
-
-// chartTexts are tried on each value that has a pattern in a release.
-var chartTexts = []string{
-	"", "4096", "100m", "1.5Gi", "2G", "30s", "5m", "8760h", "25%", "kafka-1.example:9092", "[::1]:9092",
-	"a-* header:id enforce", "b key observe", "c content enforce", "sha256:" + strings.Repeat("0", 64),
-}
-
-// try notes which of the limits and texts of another schema s accepts.
-func (s *schema) try(path string, was *schema, f facts) {
-	if was.Type == "integer" {
-		for _, n := range []int{*cmp.Or(was.Minimum, new(0)), *cmp.Or(was.Maximum, new(1<<30))} {
-			if n >= *cmp.Or(s.Minimum, &n) && n <= *cmp.Or(s.Maximum, &n) {
-				f.add("chart value: %s may be %d", path, n)
-			}
-		}
-	}
-	pattern := regexp.MustCompile(s.Pattern)
-	for _, text := range chartTexts {
-		if was.Pattern != "" && s.takesText() && pattern.MatchString(text) {
-			f.add("chart value: %s may be %q", path, text)
-		}
-	}
-}
-
-// takesText reports whether a value may be a string. Otherwise it takes no text, whatever its pattern.
-func (s *schema) takesText() (takes bool) {
-	leaves("", s.Type, func(_ string, name any) { takes = takes || name == nil || name == "string" })
-	return takes
 }
 
 // leaves calls each for all plain values in decoded JSON or YAML, with paths such as .a[].b.

@@ -2,7 +2,6 @@ package compat
 
 import (
 	"bytes"
-	"encoding/json"
 	"io/fs"
 	"strings"
 	"sync"
@@ -72,6 +71,15 @@ func (s *stage) recognises(t *testing.T, r retry) bool {
 	return send(t, s.Bootstrap(), r.message) == r.offset && s.kafka.end(r.topic) == end
 }
 
+func (s *stage) recognisesAll(t *testing.T, all []retry) {
+	t.Helper()
+	for _, r := range all {
+		if !s.recognises(t, r) {
+			t.Errorf("not recognised: %+v", r)
+		}
+	}
+}
+
 // storesAgain checks that each message gets a copy of its own.
 func (s *stage) storesAgain(t *testing.T, all ...message) {
 	t.Helper()
@@ -80,21 +88,6 @@ func (s *stage) storesAgain(t *testing.T, all ...message) {
 		if offset := send(t, s.Bootstrap(), m); offset != end || s.kafka.end(m.topic) != end+1 {
 			t.Errorf("%+v got offset %d; the log ended at %d, and now at %d", m, offset, end, s.kafka.end(m.topic))
 		}
-	}
-}
-
-// saysOnce checks that one line of the log has these words, and a field with this value.
-func (s *stage) saysOnce(t *testing.T, words, field string, value int) {
-	t.Helper()
-	var lines []map[string]any
-	for line := range strings.Lines(s.Log(t)) {
-		if strings.Contains(line, words) {
-			lines = append(lines, nil)
-			must(t, json.Unmarshal([]byte(line), &lines[len(lines)-1]))
-		}
-	}
-	if len(lines) != 1 || lines[0][field] != float64(value) || lines[0]["error"] != nil {
-		t.Errorf("want one line with %q and %s=%d, got %v", words, field, value, lines)
 	}
 }
 

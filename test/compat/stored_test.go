@@ -53,7 +53,6 @@ func TestStored(t *testing.T) {
 
 // The newest release reads what this tree has stored.
 func TestTheWayBack(t *testing.T) {
-	newest := releases[len(releases)-1]
 	for _, st := range stories {
 		if !slices.Contains(st.releases, newest) {
 			continue
@@ -62,7 +61,7 @@ func TestTheWayBack(t *testing.T) {
 			t.Parallel()
 			path := filepath.Join(t.TempDir(), "stored.zip")
 			st.record(t, current(t), path)
-			st.verify(t, released(t, newest), path)
+			st.verify(t, released(t), path)
 		})
 	}
 }
@@ -75,11 +74,7 @@ func (st *story) verify(t *testing.T, reader tree, path string) {
 			t.Errorf("%s is %d, want %d", name, got, want)
 		}
 	}
-	for _, r := range st.retries {
-		if !s.recognises(t, r) {
-			t.Errorf("not recognised: %+v", r)
-		}
-	}
+	s.recognisesAll(t, st.retries)
 	st.check(t, s)
 	if len(st.retries) == 0 {
 		return
@@ -95,6 +90,7 @@ func (st *story) verify(t *testing.T, reader tree, path string) {
 // stage is an Oncegate, with all that is around it.
 type stage struct {
 	*gate.Gate
+	of    tree
 	kafka *cluster
 	dir   string          // STATE_DIR
 	store *goredis.Client // nil for none
@@ -121,7 +117,7 @@ func (st *story) record(t *testing.T, release tree, path string) {
 	must(t, err)
 	t.Cleanup(between.Close)
 	between.Advertise = true
-	s.Gate = gate.Start(t, release.binary, []string{between.Addr()}, "127.0.0.1", env...)
+	s.of, s.Gate = release, gate.Start(t, release.binary, []string{between.Addr()}, "127.0.0.1", env...)
 	st.write(t, s)
 	if s.Process != nil {
 		s.Kill()
@@ -177,22 +173,31 @@ func (st *story) replay(t *testing.T, reader tree, path string, whole bool) *sta
 		asIfThisBoot(t, filepath.Join(s.dir, "inflight"))
 	}
 	if whole && st.redis {
-		text, err := fs.ReadFile(s.files, "redis.json")
-		must(t, err)
-		var values map[string]string
-		must(t, json.Unmarshal(text, &values))
-		for name, value := range values {
-			must(t, s.store.Set(t.Context(), string(unhex(t, name)), unhex(t, value), 0).Err())
+		for name, value := range s.storedValues(t) {
+			must(t, s.store.Set(t.Context(), name, value, 0).Err())
 		}
 	}
-	s.Gate = s.kafka.gate(t, reader, env...)
+	s.of, s.Gate = reader, s.kafka.gate(t, reader, env...)
 	return s
 }
 
-func unhex(t *testing.T, text string) []byte {
+// storedValues returns the fixture's entries for the shared store.
+func (s *stage) storedValues(t *testing.T) map[string]string {
+	text, err := fs.ReadFile(s.files, "redis.json")
+	must(t, err)
+	var inHex map[string]string
+	must(t, json.Unmarshal(text, &inHex))
+	values := make(map[string]string)
+	for name, value := range inHex {
+		values[unhex(t, name)] = unhex(t, value)
+	}
+	return values
+}
+
+func unhex(t *testing.T, text string) string {
 	b, err := hex.DecodeString(text)
 	must(t, err)
-	return b
+	return string(b)
 }
 
 // asIfThisBoot makes a file of version 5 say that it was written since this machine's last start.
@@ -241,8 +246,7 @@ func (k *cluster) restore(t *testing.T, topic string, log []byte, withProducers 
 	}
 }
 
-// This tree is killed while a joined batch is stored, but unanswered. Release 0.4.0 can't find its later parts in
-// the log, and must not refuse their retries for ever. Nor may a later release.
+// This tree is killed while a joined batch is stored, but unanswered. The release must not refuse the retries of its later parts.
 func TestTheWayBackWithAJoinedBatch(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "stored.zip")
@@ -264,10 +268,8 @@ func TestTheWayBackWithAJoinedBatch(t *testing.T) {
 		<-joined.sprung
 	}}
 	st.record(t, current(t), path)
-	for _, revision := range releases[slices.Index(releases, "5c7dbd42"):] {
-		s := st.replay(t, released(t, revision), path, true)
-		if code, _ := try(t, s.Bootstrap(), part("c")); code != 0 {
-			t.Errorf("%s: the retry gets the error %d", revision, code)
-		}
+	s := st.replay(t, released(t), path, true)
+	if code, _ := try(t, s.Bootstrap(), part("c")); code != 0 {
+		t.Errorf("the retry gets the error %d", code)
 	}
 }

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/socket/faults"
@@ -29,13 +30,13 @@ type retry struct {
 }
 
 var stories = []story{
-	{name: "unused", releases: []string{"e92a58f"}, write: func(t *testing.T, s *stage) { s.stop(t) }, check: firstFormat(0)},
-	{name: "waiting", releases: []string{"e92a58f"}, check: firstFormat(1), write: func(t *testing.T, s *stage) {
+	{name: "unused", releases: []string{"e92a58f"}, write: func(t *testing.T, s *stage) { s.stop(t) }, check: checkFirstFormat},
+	{name: "waiting", releases: []string{"e92a58f"}, check: checkFirstFormat, write: func(t *testing.T, s *stage) {
 		s.miss(t, missed, "oncegate_doubts_total")
 		s.stop(t)
 	}},
 	// The journal says the same here as in "waiting", though the copy has paid for a success.
-	{name: "paid", releases: []string{"e92a58f"}, check: firstFormat(1), write: func(t *testing.T, s *stage) {
+	{name: "paid", releases: []string{"e92a58f"}, check: checkFirstFormat, write: func(t *testing.T, s *stage) {
 		s.miss(t, missed, "oncegate_doubts_total")
 		if send(t, s.Bootstrap(), missed); s.kafka.end(missed.topic) != 1 {
 			t.Fatal("the release has not recognised the retry")
@@ -77,6 +78,9 @@ var stories = []story{
 	{name: "old-records", releases: sinceLastValues, env: rules, write: writeOldRecords, retries: oldRecordRetries, check: checkOldRecords},
 	{name: "old-records-redis", releases: sinceLastValues, env: rules, redis: true, write: writeOldRecords, retries: oldRecordRetries, check: checkOldRecords},
 	{name: "checked", releases: sinceLastValues, env: rules, redis: true, write: writeChecked, check: checkChecked},
+	{name: "bookmarks", releases: sinceBookmarks, env: filling, redis: true, write: writeBookmarks, check: checkBookmarks},
+	{name: "conflicts", releases: []string{"db18fc32"}, env: []string{comparing}, write: writeConflicts, check: checkConflicts},
+	{name: "decisions", releases: sinceDecisions, env: []string{comparing}, redis: true, write: writeDecisions, check: checkDecisions},
 }
 
 // These have no producer id. They are equal, except for their topics.
@@ -120,12 +124,12 @@ func checkKeys(t *testing.T, s *stage) {
 	s.storesAgain(t, message{topic: "by-header", id: "4", value: "pay"}, message{topic: "by-key", key: "c", value: "pay"}, message{topic: "by-content", value: "other"})
 }
 
-// firstFormat checks a STATE_DIR of the first release, with so many batches that got no answer.
-func firstFormat(batches int) func(*testing.T, *stage) {
-	return func(t *testing.T, s *stage) {
-		s.storesAgain(t, missed) // it may be a new message
-		s.saysOnce(t, "*.journal files of 0.1.0", "batches", batches)
-		s.stop(t)
-		s.hasChangedNothing(t)
+// checkFirstFormat checks a STATE_DIR of the first release. Oncegate warns of its files, and neither uses nor changes them.
+func checkFirstFormat(t *testing.T, s *stage) {
+	s.storesAgain(t, missed) // it may be a new message
+	if count := strings.Count(s.Log(t), "*.journal files of 0.1.0"); count != 1 {
+		t.Errorf("%d warnings of the files, want one", count)
 	}
+	s.stop(t)
+	s.hasChangedNothing(t)
 }

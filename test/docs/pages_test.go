@@ -21,11 +21,6 @@ type page struct {
 	blocks []block
 }
 
-// isPointer reports whether the page only leads from an address of earlier releases to its subject.
-func (p *page) isPointer() bool {
-	return strings.HasPrefix(p.text, "<!-- Earlier releases print this address. -->")
-}
-
 // block is a fenced code block.
 type block struct {
 	name     string // page and line
@@ -176,7 +171,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 
 var mention = regexp.MustCompile(`\b(docs|examples)/[\w/-]+\.md\b`)
 
-// Code, chart and scripts mention only pages that are there, and no pointers.
+// Code, chart and scripts mention only pages that are there.
 func TestMentionedPagesExist(t *testing.T) {
 	mentions := 0
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -199,8 +194,6 @@ func TestMentionedPagesExist(t *testing.T) {
 			mentions++
 			if _, err := os.Stat(root + m); err != nil {
 				t.Errorf("%s mentions %s, which does not exist", strings.TrimPrefix(path, root), m)
-			} else if to := readPage(t, m); to.isPointer() {
-				t.Errorf("%s mentions %s, which only points to another page", strings.TrimPrefix(path, root), m)
 			}
 		}
 		return err

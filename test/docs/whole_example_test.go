@@ -14,7 +14,7 @@ import (
 )
 
 // A reader follows "Put it in" and "Ids", from the login to a payment that is put back. Kafka is an
-// imitation with TLS and SCRAM. It has the topics already and no ACLs, so Kafka's own tools are not run.
+// imitation with TLS and SCRAM. It has the topic already and no ACLs, so Kafka's own tools are not run.
 func TestWholeExample(t *testing.T) {
 	t.Parallel()
 	kafka.RequireTools(t, kafka.Tool("redis-server"))
@@ -24,7 +24,7 @@ func TestWholeExample(t *testing.T) {
 			t.Fatal(err)
 		}
 		broker, err := kfake.NewCluster(
-			kfake.NumBrokers(1), kfake.Ports(19093), kfake.SeedTopics(1, "payments", "payments-skipped"),
+			kfake.NumBrokers(1), kfake.Ports(19093), kfake.SeedTopics(1, "payments"),
 			kfake.TLS(ca.Server(t)), kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-512", "oncegate", "your-password"),
 		)
 		if err != nil {

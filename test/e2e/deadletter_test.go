@@ -49,7 +49,7 @@ func randomBytes(n int) []byte {
 // payment returns a binary message. A rule by its header "customer" is wrong.
 func payment(topic string, id, customer int) *kgo.Record {
 	return &kgo.Record{Topic: topic, Value: randomBytes(100), Headers: []kgo.RecordHeader{
-		{Key: "id", Value: fmt.Append(nil, id)}, {Key: "customer", Value: fmt.Append(nil, customer)},
+		{Key: "id", Value: fmt.Append(nil, id+1)}, {Key: "customer", Value: fmt.Append(nil, customer+1)},
 	}}
 }
 

@@ -135,12 +135,17 @@ func resources(t *testing.T) {
 }
 
 func ownKeys(t *testing.T) {
-	const rule, text = "orders key enforce", "each pod has idempotency keys of its own"
+	const rule = "orders key enforce"
+	if err := dry(t, annotated("plain", "none", "env.IDEMPOTENCY_KEYS", rule)); err == nil || !strings.Contains(err.Error(), "needs IDEMPOTENCY_STORE") {
+		t.Errorf("without a store, the pod gets %v", err)
+	}
+	const text = "uses port 9191"
 	warnings.taken()
-	own := annotated("plain", "own", "env.IDEMPOTENCY_KEYS", rule)
+	own := annotated("plain", "own", "env.IDEMPOTENCY_KEYS", rule, "env.IDEMPOTENCY_STORE", "memory")
+	own.Spec.Containers[0].Ports = []corev1.ContainerPort{{ContainerPort: 9191}}
 	create(t, own)
 	if !warned(text) {
-		t.Error("without a store, there is no warning")
+		t.Error("there is no warning about the port")
 	}
 	// For a Deployment's pod, only its controller gets that warning. So the pod carries it, too.
 	const annotation = "injector.oncegate.io/warnings"
@@ -154,8 +159,8 @@ func ownKeys(t *testing.T) {
 	if !slices.ContainsFunc(sidecar(own).Env, isFromAnnotation) {
 		t.Errorf("the sidecar does not get the warnings: %v", sidecar(own).Env)
 	}
-	if err := dry(t, annotated("plain", "shared", "env.IDEMPOTENCY_KEYS", rule, "env.IDEMPOTENCY_STORE", "redis://redis:6379")); err != nil || warned(text) {
-		t.Errorf("with a store, there is a warning: %v", err)
+	if err := dry(t, annotated("plain", "shared", "env.IDEMPOTENCY_KEYS", rule, "env.IDEMPOTENCY_STORE", "redis://redis:6379")); err != nil {
+		t.Errorf("with a store, the pod gets %v", err)
 	}
 }
 

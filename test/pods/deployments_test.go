@@ -90,6 +90,7 @@ func sharedStore(t *testing.T, s *stage) {
 		p.annotations["oncegate.io/env.IDEMPOTENCY_KEYS"] = p.topic + " json:id enforce"
 	}
 	ours.annotations["oncegate.io/env.IDEMPOTENCY_STORE"] = "redis://" + store
+	control.annotations["oncegate.io/env.IDEMPOTENCY_STORE"] = "memory"
 	deploy(t, 2, ours, control)
 	loseAnswers(t, ours, control)
 	ours.kill(t)

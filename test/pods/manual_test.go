@@ -70,7 +70,8 @@ func TestManual(t *testing.T) {
 	// The Job gets the rule of an application, whose topics have no conflicts.
 	manifest, run := toolsJob(t)
 	const inject = `oncegate.io/inject: "true"`
-	manifest = replace(t, manifest, inject, inject+"\n        oncegate.io/env.IDEMPOTENCY_KEYS: payments json:id enforce compare=json:amount dead-letter=payments-skipped")
+	manifest = replace(t, manifest, inject, inject+"\n        oncegate.io/env.IDEMPOTENCY_KEYS: payments json:id enforce compare=json:amount dead-letter=payments-skipped"+
+		"\n        oncegate.io/env.IDEMPOTENCY_STORE: memory")
 	s.kafka.CreateTopic(t, "payments", 1, nil)
 	s.kafka.CreateTopic(t, "payments-skipped", 1, map[string]string{"message.timestamp.type": "LogAppendTime"})
 	borrow(t, "busybox:1.37", "sleep")

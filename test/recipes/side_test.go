@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/test/kit/gate"
 	"github.com/oncegate/oncegate/test/kit/kafka"
 )
@@ -33,11 +34,29 @@ func sides(t *testing.T, c *kafka.Cluster, settings []string) [2]side {
 	gates = append(gates, g)
 	t.Cleanup(func() {
 		gates = gates[:len(gates)-1]
+		checkNoConflicts(t, c)
 		if warnings := g.Log(t); warnings != "" {
 			t.Logf("Oncegate's warnings:\n%s", warnings)
 		}
 	})
 	return [2]side{alone: {"alone", c.Bootstrap()[0]}, gated: {"gated", g.Bootstrap()}}
+}
+
+// checkNoConflicts fails if Oncegate has kept a conflict. The programs send only true repeats, so their recipe must know them.
+func checkNoConflicts(t *testing.T, c *kafka.Cluster) {
+	topics, err := c.Admin().ListTopics(context.Background())
+	if err != nil {
+		t.Error(err)
+	}
+	for _, name := range topics.Names() {
+		if !match.IsOwnLetters(name) {
+			continue
+		}
+		t.Errorf("true repeats have counted as conflicts, and are in %s", name)
+		if _, err := c.Admin().DeleteTopic(context.Background(), name); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
 // topic reads a topic straight from Kafka.

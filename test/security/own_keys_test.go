@@ -184,7 +184,7 @@ func (w *keyedWay) producers(t *testing.T) {
 			}
 			var some []*kgo.Record
 			for id := n*shift + i; len(some) < 3; id++ {
-				value := fmt.Append(nil, id)
+				value := fmt.Append(nil, id+1)
 				some, sent = append(some, &kgo.Record{Topic: topic, Value: value, Headers: []kgo.RecordHeader{{Key: "id", Value: value}}}), id+1
 			}
 			if err := c.ProduceSync(t.Context(), some...).FirstErr(); err != nil {
@@ -194,7 +194,7 @@ func (w *keyedWay) producers(t *testing.T) {
 	}
 	stored, tooMany := countAll(t, w.k, topic), 0
 	for id := range sent {
-		n := stored[fmt.Sprint(id)]
+		n := stored[fmt.Sprint(id+1)]
 		if tooMany += n - 1; n == 0 {
 			t.Errorf("message %d is lost", id)
 		}

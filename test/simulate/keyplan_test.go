@@ -193,7 +193,7 @@ func (p keysPlan) keyOf(content string) (key string, has bool) {
 func (p keysPlan) String() string {
 	s := "keys by " + map[records.By]string{records.ByHeader: "header", records.ByKey: "record key", records.ByContent: "content"}[p.by]
 	if p.payments.isSet() {
-		s += fmt.Sprintf(" (compare=, dead letters: %v, conflict=reject: %v)", p.payments.letters, p.payments.rejects)
+		s += fmt.Sprintf(" (compare=, dead letters: %v, only conflicts: %v, conflict=reject: %v)", p.payments.letters, p.payments.own, p.payments.rejects)
 	}
 	if p.race {
 		s = "a race for " + s

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
@@ -16,16 +17,20 @@ const (
 	lettersClient = "oncegate-dead-letters"
 )
 
-// isAboutLetters reports whether a request asks only for the dead-letter topic.
+// isAboutLetters reports whether a request asks for the dead-letter topic, or for Oncegate's own.
 func isAboutLetters(req *kmsg.MetadataRequest) bool {
-	return len(req.Topics) == 1 && req.Topics[0].Topic != nil && *req.Topics[0].Topic == lettersTopic
+	return slices.ContainsFunc(req.Topics, func(t kmsg.MetadataRequestTopic) bool {
+		return t.Topic != nil && (*t.Topic == lettersTopic || match.IsOwnLetters(*t.Topic))
+	})
 }
 
 // describeLetters names this broker as the leader, and lists no other.
 func (b *broker) describeLetters(req *kmsg.MetadataRequest) kmsg.Response {
 	r := req.ResponseKind().(*kmsg.MetadataResponse)
 	r.Brokers = []kmsg.MetadataResponseBroker{{NodeID: b.id, Host: fmt.Sprintf("b%d", b.id), Port: 9092}}
-	r.Topics = []kmsg.MetadataResponseTopic{{Topic: req.Topics[0].Topic, Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: b.id}}}}
+	for _, t := range req.Topics {
+		r.Topics = append(r.Topics, kmsg.MetadataResponseTopic{Topic: t.Topic, Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: b.id}}})
+	}
 	return r
 }
 
@@ -48,7 +53,7 @@ func (b *broker) takeLetters(req *kmsg.ProduceRequest) kmsg.Response {
 		}
 	}
 	r := req.ResponseKind().(*kmsg.ProduceResponse)
-	r.Topics = []kmsg.ProduceResponseTopic{{Topic: lettersTopic, Partitions: []kmsg.ProduceResponseTopicPartition{answer}}}
+	r.Topics = []kmsg.ProduceResponseTopic{{Topic: req.Topics[0].Topic, Partitions: []kmsg.ProduceResponseTopicPartition{answer}}}
 	return r
 }
 

@@ -101,9 +101,9 @@ func newClient(t testing.TB, addr string, opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// message returns a message with an id. All have the same value.
+// message returns a message with an id. All have the same value. The leading zero makes 0 an id, too.
 func message(topic string, id int64, age time.Duration) *kgo.Record {
-	return &kgo.Record{Topic: topic, Value: []byte("equal"), Timestamp: time.Now().Add(-age), Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, id)}}}
+	return &kgo.Record{Topic: topic, Value: []byte("equal"), Timestamp: time.Now().Add(-age), Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Appendf(nil, "0%d", id)}}}
 }
 
 // send sends the messages with the ids from first to end, and waits for their successes.

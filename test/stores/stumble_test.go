@@ -165,7 +165,7 @@ func awaitConfirmations(t *testing.T, master *redis.Server) {
 	t.Helper()
 	const areFewPending = `local pending = 0
 for _, name in ipairs(redis.call('KEYS', 'oncegate:????????????????')) do
-  if redis.call('GETRANGE', name, 0, 0) == 'P' then pending = pending + 1 end
+  if string.match(redis.call('GETRANGE', name, 0, 0), '[PQ]') then pending = pending + 1 end
 end
 return tostring(pending <= tonumber(ARGV[1]))`
 	master.Await(t, "true", "eval", areFewPending, 0, idsPerFlow)

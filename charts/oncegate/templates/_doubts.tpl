@@ -38,9 +38,6 @@ Warning: {{ . }}.
 {{- define "oncegate.gatewayDoubts" -}}
 {{- $gateway := .Values.gateway }}
 {{- $settings := include "oncegate.settings" (dict "root" . "own" $gateway.settings "taken" list) | fromYaml }}
-{{- if and $settings.IDEMPOTENCY_KEYS_FILE (not $settings.IDEMPOTENCY_STORE) (or $gateway.autoscaling.enabled (gt (int $gateway.replicas) 1)) }}
-Warning: the chart can't look into IDEMPOTENCY_KEYS_FILE. If a rule there has enforce, each replica has idempotency keys of its own, and a message that comes again at another one is stored twice. Name a shared store in gateway.settings.IDEMPOTENCY_STORE, or set that to memory if no rule has enforce.
-{{- end }}
 {{- if $settings.DRAIN_DELAY }}
 Warning: the gateway ignores the setting DRAIN_DELAY, since its grace period has to fit: set gateway.drainDelaySeconds.
 {{- end }}

@@ -163,6 +163,7 @@ tests:
   - it: puts the rules for keys into a file that changes without a restart
     set:
       gateway.replicas: 1
+      gateway.settings.IDEMPOTENCY_STORE: memory
       gateway.idempotencyKeys: ["payments-* header:idempotency-key enforce", "orders key observe"]
     asserts:
       - equal:
@@ -185,6 +186,7 @@ tests:
     set:
       gateway.replicas: 1
       gateway.idempotencyKeys: ["payments-* header:idempotency-key enforce"]
+      gateway.settings.IDEMPOTENCY_STORE: memory
     asserts:
       - equal:
           path: spec.strategy
@@ -208,7 +210,7 @@ tests:
     template: gateway/keys.yaml
     set:
       gateway.replicas: 1
-      gateway.settings: {SCHEMA_REGISTRY_URL: "https://registry:8081"}
+      gateway.settings: {SCHEMA_REGISTRY_URL: "https://registry:8081", IDEMPOTENCY_STORE: memory}
       gateway.idempotencyKeys: ["a record-key+avro:id enforce conflict=reject missing=reject", "b cloudevents enforce window=1d12h"]
     asserts:
       - matchRegex:
@@ -425,34 +427,15 @@ tests:
       - exists:
           path: spec.template.spec.containers[0].startupProbe
 
-  - it: gives a later image the probe as a command
-    template: gateway/deployment.yaml
-    set:
-      image.tag: 0.10.0
-      gateway.settings.IDEMPOTENCY_STORE: redis://redis:6379
-    asserts:
-      - exists:
-          path: spec.template.spec.containers[0].startupProbe.exec
-
-  - it: gives an early image a probe that it knows
-    template: gateway/deployment.yaml
-    set:
-      image.tag: 0.3.0
-      gateway.settings.IDEMPOTENCY_STORE: redis://redis:6379
-    asserts:
-      - equal:
-          path: spec.template.spec.containers[0].startupProbe.httpGet.path
-          value: /readyz?startup
-
-  - it: does the same if the image's version is unknown
+  - it: has the same probe if the image's version is unknown
     template: gateway/deployment.yaml
     set:
       image.digest: sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
       gateway.settings.IDEMPOTENCY_STORE: redis://redis:6379
     asserts:
       - equal:
-          path: spec.template.spec.containers[0].startupProbe.httpGet.path
-          value: /readyz?startup
+          path: spec.template.spec.containers[0].startupProbe.exec.command
+          value: [/oncegate, check, --startup]
 
   - it: does not wait for the store if the old pod ends first
     template: gateway/deployment.yaml

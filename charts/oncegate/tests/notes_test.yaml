@@ -35,7 +35,22 @@ tests:
       - matchRegexRaw:
           pattern: promises less than a sidecar
       - notMatchRegexRaw:
-          pattern: gateway.networkPolicy is off
+          pattern: gateway.networkPolicy is off|LISTEN_OPEN
+  - it: says that the gateway lends its login
+    set:
+      gateway.enabled: true
+      gateway.settings: {UPSTREAM_SASL_MECHANISM: PLAIN, LISTEN_OPEN: true}
+      upstream.brokers: ["kafka:9092"]
+    asserts:
+      - matchRegexRaw:
+          pattern: everyone who reaches the gateway has its rights
+  - it: names the ways out if it can't see whether the gateway has a login
+    set:
+      gateway.enabled: true
+      gateway.settings.UPSTREAM_PROPERTIES_FILE: /etc/oncegate/client.properties
+    asserts:
+      - matchRegexRaw:
+          pattern: starts only if you make clients log in .*LISTEN_OPEN=on
   - it: says that the gateway is open to everyone
     set:
       gateway.enabled: true
@@ -44,18 +59,6 @@ tests:
     asserts:
       - matchRegexRaw:
           pattern: gateway.networkPolicy is off
-  - it: says that sidecars without a shared store have keys of their own
-    set:
-      settings.IDEMPOTENCY_KEYS: orders key enforce
-    asserts:
-      - matchRegexRaw:
-          pattern: Each pod then has keys of its own
-  - it: does not say so with a shared store
-    set:
-      settings: {IDEMPOTENCY_KEYS: orders key enforce, IDEMPOTENCY_STORE: "redis://redis:6379"}
-    asserts:
-      - notMatchRegexRaw:
-          pattern: keys of its own
   - it: says that the network policy locks a load balancer's clients out
     set:
       gateway: {enabled: true, advertisedHost: kafka.example.com, service: {type: LoadBalancer}}
@@ -68,7 +71,6 @@ tests:
       gateway.enabled: true
       upstream.brokers: ["kafka:9092"]
       settings: {AWS_SESSION_TOKEN: s3cr3t, HTTPS_PROXY: "http://me:s3cr3t@proxy", DRAIN_DELAY: 9s, UPSTREAM_SASL_CLIENT_ID: 1.0e+17}
-      gateway.settings.IDEMPOTENCY_KEYS_FILE: /etc/oncegate/rules
       sidecar.resources.requests.memory: 64m
       container.state.sizeLimit: "400"
     asserts:
@@ -78,8 +80,6 @@ tests:
           pattern: settings.HTTPS_PROXY seems to hold a secret
       - matchRegexRaw:
           pattern: settings.UPSTREAM_SASL_CLIENT_ID has too many digits
-      - matchRegexRaw:
-          pattern: can't look into IDEMPOTENCY_KEYS_FILE
       - matchRegexRaw:
           pattern: set gateway.drainDelaySeconds
       - matchRegexRaw:

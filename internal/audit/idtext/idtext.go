@@ -88,6 +88,7 @@ func (r *Reader) Readable(ctx context.Context, record *identity.Record) (*string
 func (r *Reader) read(ctx context.Context, record *identity.Record) ([]string, error) {
 	r.reader.Reset()
 	r.reader.Registry, r.reader.Topic = r.registry, r.topic
+	r.reader.KeepsUnset = true // a part is read alone, but may be one of several, or an amount
 	r.values, r.readable = r.values[:0], r.readable[:0]
 	for _, p := range r.parts {
 		if p.kind == identity.KindTimestamp {

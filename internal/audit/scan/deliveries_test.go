@@ -42,7 +42,7 @@ func TestCopiedDeliveryHeadersGetNoAllClear(t *testing.T) {
 	audited.CreateTopic(t, client, "t", 1, nil)
 	bookings := func(from, to int, headers ...kgo.RecordHeader) (all []*kgo.Record) {
 		for n := from; n < to; n++ {
-			all = append(all, &kgo.Record{Topic: "t", Value: fmt.Appendf(nil, `{"id":%d}`, n), Headers: headers})
+			all = append(all, &kgo.Record{Topic: "t", Value: fmt.Appendf(nil, `{"id":%d}`, n+1), Headers: headers})
 		}
 		return all
 	}

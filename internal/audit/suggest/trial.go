@@ -37,6 +37,9 @@ type sampleID struct {
 
 func (t *trial) idOf(r row) (k sampleID, ok bool) {
 	k.id, ok = r.Get(t.id.Column)
+	if t.second == nil && len(t.marks) == 0 && !t.withContent && t.id.IsUnset(k.id) {
+		return k, false
+	}
 	if ok && t.second != nil {
 		k.second, ok = r.Get(t.second.Column)
 	}

@@ -90,7 +90,7 @@ func open(path string, inline []string) (f file, err error) {
 	default:
 		text, err := input.Text(f.raw)
 		if err != nil {
-			text = f.raw // PEM may be surrounded by other bytes
+			return f, fmt.Errorf("%s holds no readable PEM, and is not DER, JKS or PKCS12: %w", path, err)
 		}
 		if all, err := properties.Parse(text); err == nil {
 			if value := all.Inline(inline...); value != "" {

@@ -216,6 +216,17 @@ func TestFormsOfPEM(t *testing.T) {
 	}
 }
 
+// No CA of a bundle is dropped silently because a part of the file is in another encoding.
+func TestUTF16WithoutAMarkIsRefusedByName(t *testing.T) {
+	t.Parallel()
+	wide := strings.Join(strings.Split(content(t, "other.pem"), ""), "\x00") + "\x00"
+	for _, text := range []string{wide, content(t, "root.pem") + wide} {
+		if _, err := Pool("X_CA", write(t, text), ""); !strings.Contains(fmt.Sprint(err), "UTF-16") {
+			t.Error(err)
+		}
+	}
+}
+
 func TestPEMInProperties(t *testing.T) {
 	t.Parallel()
 	for lineEnd, names := range map[string][3]string{

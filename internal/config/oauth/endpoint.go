@@ -19,6 +19,7 @@ import (
 	"github.com/oncegate/oncegate/internal/config/input"
 	"github.com/oncegate/oncegate/internal/config/origin"
 	"github.com/oncegate/oncegate/internal/config/secrets"
+	"github.com/oncegate/oncegate/internal/socket/egress"
 )
 
 // Endpoint gives tokens by the client credentials grant (RFC 6749, section 4.4).
@@ -75,15 +76,12 @@ func (e *Endpoint) printable(err error, secret string) error {
 }
 
 // transport returns a transport for one token, since the file of the CAs may change.
-func (e *Endpoint) transport() (http.RoundTripper, error) {
-	if e.TLS == nil {
-		return http.DefaultTransport, nil
+func (e *Endpoint) transport() (_ http.RoundTripper, err error) {
+	t := &http.Transport{Proxy: egress.Proxy, DisableKeepAlives: true}
+	if e.TLS != nil {
+		t.TLSClientConfig, err = e.TLS.Config("") // the transport sets the name
 	}
-	cfg, err := e.TLS.Config("") // the transport sets the name
-	if err != nil {
-		return nil, err
-	}
-	return &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg, DisableKeepAlives: true}, nil
+	return t, err
 }
 
 // secretParts returns which parts of a URL must not appear in an error: all but the host. Some

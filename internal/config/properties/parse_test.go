@@ -16,18 +16,45 @@ import (
 func TestParse(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]File{
-		"a=1\nb : 2\nc 3\nd\ne==\n":      {"a": "1", "b": "2", "c": "3", "d": "", "e": "="},
-		"a=1\na=2":                       {"a": "2"},
-		"# a=1 \\\nb=2 # 3\n  ! c=4":     {"b": "2 # 3"},
-		"a=1\\\n   2 \\\n#3\nb=\\\\\nc=": {"a": "12 #3", "b": `\`, "c": ""},
-		"a=1\\\n\nb=2\\":                 {"a": "1", "b": "2"},
-		"a=1\\ \nb=2":                    {"a": "1", "b": "2"},
-		"\\\n#a=1":                       {},
-		`a\ \=b=\q\t\ud83d\udd11`:        {"a =b": "q\t🔑"},
+		"a=1\nb : 2\nc 3\nd\ne==\n":       {"a": "1", "b": "2", "c": "3", "d": "", "e": "="},
+		"a=1\na=2":                        {"a": "2"},
+		"# a=1 \\\nb=2 # 3\n  ! c=4":      {"b": "2 # 3"},
+		"a=1\\\n   2 \\\n#3\nb=\\\\\nc=":  {"a": "12 #3", "b": `\`, "c": ""},
+		"a=1\\\n\nb=2\\":                  {"a": "1", "b": "2"},
+		"a=1\\ \nb=2":                     {"a": "1", "b": "2"},
+		"\\\n#a=1":                        {},
+		`a\ \=b=\q\t\ud83d\udd11`:         {"a =b": "q\t🔑"},
+		`a=\\ud83d\\udd11 \\\uD83D\uDD11`: {"a": `\ud83d\udd11 \🔑`},
+		"a=${b}${\nb=${HOME}":             {"a": "${b}${", "b": "${HOME}"},
+		"\\\nsasl.password=x\\y":          {"sasl.password": `x\y`},
+		"a\\\n  b=1\n=2\n: 3":             {"ab": "1"},
+		"a=1 \\\n sasl.password=x\\\\y":   {"a": `1 sasl.password=x\y`},
+		"sasl.password=x\\u\\\na=1":       {"sasl.password": `x\u\`, "a": "1"},
 	} {
 		if got, err := Parse([]byte(text)); err != nil || !maps.Equal(got, want) {
 			t.Errorf("%q gives %q, %v", text, got, err)
 		}
+	}
+}
+
+func TestErrorsNameTheLineButNoValue(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{`secret\user`, `secret\u12`, `secret\ud83d`, `secret\ud83d\u0041`, `secret\udd11`} {
+		_, err := Parse([]byte("# a\nb=1\\\n2\nc=" + value))
+		if text := fmt.Sprint(err); !strings.HasPrefix(text, "line 4 ") || !strings.Contains(text, "surrogate pair") || strings.Contains(text, "secret") {
+			t.Errorf("%s: %v", value, err)
+		}
+	}
+}
+
+func TestUTF16WithoutAMarkIsRefusedByName(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "client.properties")
+	if err := os.WriteFile(path, []byte("a\x00=\x001\x00"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if faults := Read(path, nil).Faults; !strings.Contains(fmt.Sprint(faults), "UTF-16") {
+		t.Error(faults)
 	}
 }
 

@@ -83,8 +83,11 @@ func readFile(path string) (File, error) {
 		return nil, err
 	}
 	text, err := input.Text(raw)
-	if err != nil || len(raw) > maxFileBytes {
+	switch {
+	case len(raw) > maxFileBytes:
 		return nil, notText
+	case err != nil:
+		return nil, fmt.Errorf("%w; %w", notText, err)
 	}
 	return Parse(text)
 }

@@ -77,10 +77,16 @@ type Column struct {
 	shapes  [shapeCount]int
 
 	namesTrace, namesTime, namesID bool
+
+	unset []Cell
 }
+
+// IsUnset reports whether a cell of the column holds an id that was never set.
+func (c *Column) IsUnset(cell Cell) bool { return slices.Contains(c.unset, cell) }
 
 const (
 	maxColumns = 1 << 16
+	maxUnset   = 16 // JSON can write 0 in endless ways
 	// The approximate memory of a row and of a column, without cells and name. rowBytes includes what
 	// the table's user keeps for the row.
 	rowBytes    = 256
@@ -119,6 +125,9 @@ func (t *Table) Add(record *identity.Record, parts []identity.Candidate, omitted
 		}
 		c.observe(p, listed[p.Part] == parent, record)
 		r.cells = append(r.cells, Cell(c.Number)<<48|Cell(xxhash.Sum64(p.Value)>>16))
+		if cell := r.cells[len(r.cells)-1]; p.IsUnset && !c.IsUnset(cell) && len(c.unset) < maxUnset {
+			c.unset = append(c.unset, cell)
+		}
 	}
 	slices.Sort(r.cells)
 	t.Rows = append(t.Rows, r)

@@ -40,7 +40,7 @@ func (k *Kafka) Sample(ctx context.Context, t *Topic) (s Sample, err error) {
 		return s, err
 	}
 	// Clocks differ, so the very oldest ids may have expired with good reason.
-	learner := refill.Learner{Window: t.Window - t.Window/50, SkipsFuture: true}
+	learner := refill.Learner{Window: t.Window - t.Window/50}
 	k.once().findOffsets(ctx, t, all, now()-learner.Window, func(*partition) bool { return true })
 	if err := firstError(all); err != nil {
 		return s, err

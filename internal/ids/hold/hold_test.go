@@ -48,8 +48,11 @@ func TestEndsFillingWait(t *testing.T) {
 		{"there was none", Batch{Age: limit, HasLeft: true}, Outage{}, false},
 	} {
 		c.Limit = limit
-		if got := EndsFillingWait(c.Batch, c.Outage); got != c.want {
+		if got := EndsFillingWait(c.Batch, c.Outage, false); got != c.want {
 			t.Errorf("%s: %t", c.name, got)
+		}
+		if got := EndsFillingWait(c.Batch, c.Outage, true); got != (c.name != "it has time left") {
+			t.Errorf("%s, and ids are lost: %t", c.name, got)
 		}
 	}
 }

@@ -44,6 +44,8 @@ type Candidate struct {
 	Kind Kind
 	// Value is what Read returns for the part alone. It is for comparing, not for showing.
 	Value []byte
+	// IsUnset says that Value is an id only together with another part; see Unset.
+	IsUnset bool
 }
 
 // Candidates returns the parts that give a record an id: cloudevents, record-key, headers, and the
@@ -122,7 +124,7 @@ func (l *lister) try(kind Kind, rest string, read func() Why) Why {
 		return TooLarge
 	}
 	l.close(start)
-	l.all = append(l.all, Candidate{kind.String() + rest, kind, bytes.Clone(l.out)})
+	l.all = append(l.all, Candidate{kind.String() + rest, kind, bytes.Clone(l.out), unsetPart(kind, l.out[start:]) != Found})
 	return Found
 }
 

@@ -18,13 +18,14 @@ type fataler interface {
 	Fatalf(string, ...any)
 }
 
+// read, like classes, is about the bytes of ids, so it also reads those that were never set.
 func read(t fataler, registry *Registry, text string, rec Record) (string, Why) {
 	t.Helper()
 	id, err := Parse(text)
 	if err != nil {
 		t.Fatalf("%v", err)
 	}
-	what, lack, err := (&Reader{Registry: registry}).Read(context.Background(), id, &rec)
+	what, lack, err := (&Reader{Registry: registry, KeepsUnset: true}).Read(context.Background(), id, &rec)
 	if err != nil {
 		t.Fatalf("%s: %v", text, err)
 	}
@@ -55,7 +56,7 @@ func classes(t *testing.T, registry *Registry, text string, all ...[]Record) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, classOf := Reader{Registry: registry}, make(map[string]int)
+	r, classOf := Reader{Registry: registry, KeepsUnset: true}, make(map[string]int)
 	for i, class := range all {
 		for j, rec := range class {
 			what, lack, err := r.Read(t.Context(), id, &rec)

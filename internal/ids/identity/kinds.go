@@ -24,6 +24,9 @@ const (
 	kindCount
 )
 
+// Content is the text of KindContent. It is what a rule compares by default.
+const Content = "content"
+
 // source says where in a record a kind finds its id.
 type source uint8
 

@@ -315,7 +315,7 @@ func TestRegistryBehindAProxy(t *testing.T) {
 	}
 }
 
-// Release 0.3.0 ignores HTTPS_PROXY, and so works with a registry that the proxy can't reach.
+// The registry could be reached directly, but the user has asked for the proxy.
 func TestRegistryThatTheProxyCannotReach(t *testing.T) {
 	secure := httptest.NewTLSServer(known)
 	defer secure.Close()
@@ -326,7 +326,7 @@ func TestRegistryThatTheProxyCannotReach(t *testing.T) {
 		"it refuses":   answer(502, ""),
 		"it is silent": func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() },
 	} {
-		var asked, warned atomic.Int32
+		var asked atomic.Int32
 		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 			asked.Add(1)
 			handler(w, req)
@@ -334,16 +334,11 @@ func TestRegistryThatTheProxyCannotReach(t *testing.T) {
 		t.Setenv("HTTPS_PROXY", proxy.URL)
 		t.Setenv("NO_PROXY", "other.test")
 		registry := connect(t, RegistryConfig{
-			URLs: []string{strings.Replace(secure.URL, "127.0.0.1", "0.0.0.0", 1)}, TLS: trust, Timeout: 4 * time.Second,
-			Bypassed: func() { warned.Add(1) },
+			URLs: []string{strings.Replace(secure.URL, "127.0.0.1", "0.0.0.0", 1)}, TLS: trust, Timeout: time.Second,
 		})
-		for schema := range 3 {
-			if got := idIn(t, registry, "", prefixed(schema, "\x02")); got != int64(1) {
-				t.Errorf("%s: %v", name, got)
-			}
-		}
-		if asked.Load() != 1 || warned.Load() != 1 {
-			t.Errorf("%s: the proxy was asked %d times, with %d warnings", name, asked.Load(), warned.Load())
+		got := idIn(t, registry, "", prefixed(0, "\x02"))
+		if err, _ := got.(error); !errors.Is(err, ErrRegistry) || asked.Load() == 0 {
+			t.Errorf("%s: %v; the proxy was asked %d times", name, got, asked.Load())
 		}
 		proxy.CloseClientConnections()
 		proxy.Close()

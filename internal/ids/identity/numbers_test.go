@@ -14,7 +14,7 @@ func TestNumbersAreComparedByTheirExactValue(t *testing.T) {
 		"1e99999999999999999999", `"12.5"`, `"12.50"`, `{"a":[1.0,2]} {"a":[1,2.00]}`,
 	}
 	compare, _ := Parse("json:n")
-	var r Reader
+	r := Reader{KeepsUnset: true}
 	lineOf, ids := make(map[string]string), make(map[string]bool)
 	for _, line := range lines {
 		for i, value := range strings.Fields(line) {

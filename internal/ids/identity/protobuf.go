@@ -49,7 +49,7 @@ func (r *Reader) protobufValues(message []byte, p path, start int) Why {
 }
 
 // protobufValue appends one value. A zero counts as a value, because a producer that sends it has
-// set the field.
+// set the field. But see Unset.
 func (r *Reader) protobufValue(f *protobufField) Why {
 	if f.nests() {
 		r.out = appendSized(r.out, byte(f.kind), f.bytes)

@@ -10,7 +10,7 @@ func TestFieldsAreShownAsTheyWereWritten(t *testing.T) {
 	expect := func(registry *Registry, kind Kind, name string, value []byte, want string) {
 		t.Helper()
 		part, _ := Parse(kind.String() + ":" + name)
-		r := Reader{Registry: registry}
+		r := Reader{Registry: registry, KeepsUnset: true}
 		id, lack, err := r.Read(t.Context(), part, &Record{Value: value})
 		if id == nil {
 			t.Fatalf("%q: %v, %v", value, lack, err)

@@ -25,6 +25,8 @@ const (
 	RefusedID      // the registry refuses requests for a GUID or a global id
 	ReplacedTime   // Kafka has replaced the producer's timestamp
 	TwoVersions    // the schema has a type in two versions, and it is not clear which one is meant
+	Zero           // the whole id is the number 0; see Unset
+	ZeroUUID       // the whole id is a UUID of zeros
 )
 
 const useHeader = "send the id in a header, and use header:NAME in the rule"
@@ -33,6 +35,8 @@ var reasons = [...]struct{ text, remedy string }{
 	Found:         {text: "is there"},
 	Missing:       {text: "is missing"},
 	Empty:         {text: "is null or empty"},
+	Zero:          {text: "is 0, like an id that was never set"},
+	ZeroUUID:      {text: "is a UUID of zeros, like an id that was never set"},
 	NoValue:       {text: "is missing, since the value is null or empty"},
 	Unreadable:    {text: "can't be read, since the value is not in that format"},
 	Ambiguous:     {text: "is there twice"},
@@ -86,6 +90,10 @@ func (w Why) Remedy() string { return reasons[w].remedy }
 func (w Why) IsOfRegistry() bool {
 	return w == UnknownSchema || w == HiddenSchema || w == UnusableSchema || w == ApicurioID || w == RefusedID
 }
+
+// IsRejected reports whether missing=reject refuses a record for this reason. The number 0 may be a true id, such as the
+// first of a counter, and its producer could never send that message.
+func (w Why) IsRejected() bool { return w != Found && w != Zero }
 
 // Lack says why a record has no id. It is zero if the record has one.
 type Lack struct {

@@ -186,9 +186,6 @@ func (f *Findings) openings(withTombstones bool) []Change {
 	return sorted(all)
 }
 
-// HasClosings reports whether the batch has new values that end marks.
-func (f *Findings) HasClosings() bool { return len(f.ending) > 0 }
-
 func (f *Findings) closings(w Written) []Change {
 	all := f.closeRewrites(w)
 	for recordKey, i := range f.old {

@@ -44,8 +44,8 @@ func TestValuesThatAnotherProducerStoresMeanwhile(t *testing.T) {
 		if got := racedAt(f, c.offsets...); !slices.Equal(got, c.want) {
 			t.Errorf("%s: the records %v are stored again, want %v", name, got, c.want)
 		}
-		if isLastNew := !slices.Contains(c.want, 3); f.HasClosings() != isLastNew {
-			t.Errorf("%s: that a new value ends the mark is %v", name, f.HasClosings())
+		if isLastNew := !slices.Contains(c.want, 3); (len(f.ending) > 0) != isLastNew {
+			t.Errorf("%s: that a new value ends the mark is %v", name, !isLastNew)
 		}
 	}
 }

@@ -10,19 +10,18 @@ import (
 
 // world is one partition of a compacted topic, and an Oncegate that knows some ids.
 type world struct {
-	memory    *Memory // nil in the control
-	known     map[uint64]int64
-	marks     map[uint64]Mark
-	log       []message
-	forgetful bool
-	overtaken int
+	memory       *Memory // nil in the control
+	known        map[uint64]int64
+	marks        map[uint64]Mark
+	log          []message
+	noPrecaution bool
 }
 
 // message is a value of a row. One with the id 0 is a tombstone.
 type message struct{ row, id uint64 }
 
 func newWorld(size int) *world {
-	w := &world{known: make(map[uint64]int64), marks: make(map[uint64]Mark), forgetful: true}
+	w := &world{known: make(map[uint64]int64), marks: make(map[uint64]Mark)}
 	if size > 0 {
 		w.memory = NewMemory(size, 0)
 	}
@@ -30,7 +29,7 @@ func newWorld(size int) *world {
 }
 
 func (w *world) batchOf(sender uint64, all []message) Batch {
-	b := Batch{Partition: 1, By: Stamp{ProducerID: -1}, Sender: sender, MayLackIDs: w.forgetful}
+	b := Batch{Partition: 1, By: Stamp{ProducerID: -1}, Sender: sender, NoPrecaution: w.noPrecaution}
 	for _, m := range all {
 		r := Record{RecordKey: m.row, ID: ID{m.id}, Deletes: m.id == 0, Mark: w.marks[m.row]}
 		if offset, ok := w.known[m.id]; ok {
@@ -62,7 +61,6 @@ func (w *world) send(sender uint64, size int, all ...message) (written int) {
 			end = int64(len(w.log))
 		}
 		if w.memory != nil {
-			w.overtaken += p.Overtaken
 			closings := w.memory.Stored(p, Written{end, func(i int) int64 { return offsets[i] }})
 			for _, c := range append(p.Openings(), closings...) {
 				w.marks[c.RecordKey] = w.marks[c.RecordKey].With(c)
@@ -138,16 +136,14 @@ func TestRepeatsThatChangeNoLastValueAreLeftOut(t *testing.T) {
 			w.send(2, 1, v1, v2)
 			return w.send(1, 1, v2)
 		},
-		"all ids are known": func(w *world) int {
-			w.forgetful = false
+		"a late repeat without the precaution": func(w *world) int {
+			w.noPrecaution = true
 			w.send(1, 1, v1, v2)
 			return w.send(1, 1, v1)
 		},
-		"a new value since all ids are known": func(w *world) int {
-			w.send(1, 1, v1, v2)
-			w.forgetful = false
-			w.send(1, 1, v3)
-			return w.send(1, 1, v1, v2)
+		"a late repeat of another producer": func(w *world) int {
+			w.send(1, 1, v1, v2, v3)
+			return w.send(2, 1, v1)
 		},
 	} {
 		if written := play(newWorld(100)); written != 0 {
@@ -232,19 +228,27 @@ func TestJobThatRunsAgain(t *testing.T) {
 	for _, size := range []int{1, 2} {
 		for _, precaution := range []bool{false, true} {
 			w := newWorld(100)
-			w.forgetful = precaution
+			w.noPrecaution = !precaution
 			w.send(1, size, paid)
 			w.send(2, size, open, paid)
-			if endsRight := lastValues(w.log)[1] == paid.id; endsRight != precaution || endsRight == (w.overtaken == 1) {
-				t.Errorf("batches of %d, precaution %v: the log is %v, and %d are counted", size, precaution, w.log, w.overtaken)
+			if endsRight := lastValues(w.log)[1] == paid.id; endsRight != precaution {
+				t.Errorf("batches of %d, precaution %v: the log is %v", size, precaution, w.log)
 			}
 		}
 	}
-	w := newWorld(100)
-	w.forgetful = false
-	w.send(1, 1, open, paid, open)
-	if w.overtaken != 0 {
-		t.Error("a late repeat of the sender's own value is counted")
+}
+
+// The second run ends after the value that had failed. The third finds all its ids known, but in the wrong order.
+func TestJobThatRunsThreeTimes(t *testing.T) {
+	open, paid := message{1, 1}, message{1, 2}
+	for _, size := range []int{1, 2} {
+		w := newWorld(100)
+		w.send(1, size, paid)
+		w.send(2, size, open)
+		w.send(3, size, open, paid)
+		if want := []message{paid, open, paid}; !slices.Equal(w.log, want) {
+			t.Errorf("batches of %d: the log is %v", size, w.log)
+		}
 	}
 }
 

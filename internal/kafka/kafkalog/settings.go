@@ -3,7 +3,6 @@ package kafkalog
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,20 +20,6 @@ func DescribeConfigsRequest(topics []string, names ...string) *kmsg.DescribeConf
 		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: aTopic, ResourceName: topic, ConfigNames: names})
 	}
 	return req
-}
-
-const policy = "cleanup.policy"
-
-// AboutPolicy returns the DescribeConfigs request that Compacts sends.
-func AboutPolicy(topic string) *kmsg.DescribeConfigsRequest {
-	return DescribeConfigsRequest([]string{topic}, policy)
-}
-
-// Compacts reports whether the topic is compacted (DescribeConfigs; needs DESCRIBE_CONFIGS on the
-// topic). known is false if the broker does not say.
-func (r *Reader) Compacts(ctx context.Context) (compacts, known bool, err error) {
-	value, known, err := r.Setting(ctx, policy)
-	return strings.Contains(value, "compact"), known, err
 }
 
 // Setting returns one of the topic's settings. known is false if the broker does not say.

@@ -1,5 +1,5 @@
 // Package deadletter keeps the messages that a rule skips, in the topic that the rule's option
-// dead-letter= names. An extra copy does no harm there. So they are written by a plain producer,
+// dead-letter= names. Without it, conflicts go to a topic of Oncegate's own (own_topic.go). An extra copy does no harm there. So they are written by a plain producer,
 // and not by the writer that carries the batches of clients.
 package deadletter
 

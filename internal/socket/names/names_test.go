@@ -28,7 +28,7 @@ func (s *server) set(answer string, delay time.Duration) {
 	s.answer, s.delay = answer, delay
 }
 
-func (s *server) lookUp(_ context.Context, name string) ([]netip.Addr, error) {
+func (s *server) lookUp(name string) ([]netip.Addr, error) {
 	s.mu.Lock()
 	answer, delay := s.answer, s.delay
 	s.questions++
@@ -56,79 +56,37 @@ func expectResolved(t *testing.T, ctx context.Context, d *Dialer, want string) {
 	}
 }
 
-func TestTheLastAnswerStandsIn(t *testing.T) {
+func TestNoAnswerIsUsedTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s server
 		d, ctx := &Dialer{LookUp: s.lookUp}, t.Context()
-		s.set("10.0.0.1", 5*time.Second)
-		expectResolved(t, ctx, d, "[10.0.0.1] <nil> after 5s")
-		s.set("10.0.0.2", 100*time.Millisecond)
-		expectResolved(t, ctx, d, "[10.0.0.2] <nil> after 100ms")
-
+		s.set("10.0.0.1", 0)
+		expectResolved(t, ctx, d, "[10.0.0.1] <nil> after 0s")
+		s.set("10.0.0.2", 5*time.Second)
+		expectResolved(t, ctx, d, "[10.0.0.2] <nil> after 5s")
 		s.set("silent", 20*time.Second)
-		expectResolved(t, ctx, d, "[10.0.0.2] <nil> after 500ms")
-		expectResolved(t, ctx, d, "[10.0.0.2] <nil> after 0s")
-		time.Sleep(time.Minute)
-		s.set("silent", 0) // as when nothing listens there
-		expectResolved(t, ctx, d, "[10.0.0.2] <nil> after 0s")
+		expectResolved(t, ctx, d, "[] lookup store: silent after 20s")
+	})
+}
 
-		s.set("unknown", 0)
-		expectResolved(t, ctx, d, "[] lookup store: unknown after 0s")
-		s.set("silent", time.Second)
-		expectResolved(t, ctx, d, "[] lookup store: silent after 1s")
-		if s.questions != 6 {
+// Each lookup takes longer than a caller waits.
+func TestALookupOutlivesItsCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := server{answer: "10.0.0.1", delay: 25 * time.Second}
+		d := &Dialer{LookUp: s.lookUp}
+		const late = "[] lookup store: i/o timeout after 10s"
+		for _, want := range []string{late, late, "[10.0.0.1] <nil> after 5s", late} {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			expectResolved(t, ctx, d, want)
+			cancel()
+		}
+		time.Sleep(time.Minute) // nobody gets this answer
+		s.set("10.0.0.2", 0)
+		expectResolved(t, t.Context(), d, "[10.0.0.2] <nil> after 0s")
+		if s.questions != 3 {
 			t.Errorf("%d questions", s.questions)
 		}
 	})
-}
-
-func TestADeniedNameStandsWhileItsHostIsInUse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, isInUse := server{answer: "10.0.0.1"}, true
-		d := &Dialer{LookUp: s.lookUp, IsInUse: func() bool { return isInUse }}
-		expectResolved(t, t.Context(), d, "[10.0.0.1] <nil> after 0s")
-		s.set("unknown", 0)
-		expectResolved(t, t.Context(), d, "[10.0.0.1] <nil> after 0s")
-		isInUse = false
-		expectResolved(t, t.Context(), d, "[] lookup store: unknown after 0s")
-	})
-}
-
-func TestAnAnswerOutlivesItsCaller(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := server{answer: "10.0.0.1", delay: 5 * time.Second}
-		d := &Dialer{LookUp: s.lookUp}
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-		defer cancel()
-		expectResolved(t, ctx, d, "[] lookup store: i/o timeout after 2s")
-		time.Sleep(4 * time.Second)
-		expectResolved(t, t.Context(), d, "[10.0.0.1] <nil> after 500ms")
-		time.Sleep(time.Minute)
-	})
-}
-
-// Nobody dials again after the silence.
-func TestALateAnswerShowsAMove(t *testing.T) {
-	for answer, want := range map[string]bool{"10.0.0.2": true, "10.0.0.1": false, "10.0.0.2 10.0.0.1": false, "unknown": false} {
-		synctest.Test(t, func(t *testing.T) {
-			s := server{answer: "10.0.0.1"}
-			d := &Dialer{LookUp: s.lookUp}
-			expectResolved(t, t.Context(), d, "[10.0.0.1] <nil> after 0s")
-			s.set("silent", 10*time.Second)
-			expectResolved(t, t.Context(), d, "[10.0.0.1] <nil> after 500ms")
-			time.Sleep(time.Minute)
-
-			s.set(answer, 0)
-			var got []bool
-			for range 3 {
-				got = append(got, d.HasMoved())
-				synctest.Wait()
-			}
-			if got[0] || got[1] != want || got[2] || s.questions != 3 {
-				t.Errorf("%s: %v, after %d questions", answer, got, s.questions)
-			}
-		})
-	}
 }
 
 func TestSilentAddressesHoldUpNoOther(t *testing.T) {

@@ -35,6 +35,13 @@ func (p *Idle[C]) Take(addr string) (conn C, ok bool) {
 	return conn, false
 }
 
+// Has reports whether there is a connection to addr.
+func (p *Idle[C]) Has(addr string) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.ContainsFunc(p.all, func(e entry[C]) bool { return e.addr == addr })
+}
+
 // Put adds a connection to addr. After Close, it closes the connection instead.
 func (p *Idle[C]) Put(addr string, conn C) {
 	p.mu.Lock()

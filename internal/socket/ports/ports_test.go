@@ -85,9 +85,3 @@ func TestAssign(t *testing.T) {
 		t.Error("no collision was tried")
 	}
 }
-
-func TestFormer(t *testing.T) {
-	if got, want := Former([]int32{201, 2, 101, 301, 401}, 4), (map[int]int32{3: 101, 2: 2, 1: 201, 0: 301}); !maps.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
-}

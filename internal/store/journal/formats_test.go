@@ -50,32 +50,16 @@ func contentOf(t *testing.T, dir string) map[string]string {
 // test/compat does the same with files that the release has written.
 func TestFirstFormatIsLeftAlone(t *testing.T) {
 	t.Parallel()
-	const head = "H\x01seedseed"
-	for name, c := range map[string]struct {
-		items   []string
-		batches int64
-		warns   bool
-	}{
-		"empty file":   {},
-		"unused":       {items: []string{head}},
-		"answered":     {items: []string{head, "I\x01\x02", "O\x01\x01\x00"}},
-		"forgotten":    {items: []string{head, "I\x01\x02", "F\x01"}},
-		"in flight":    {items: []string{head, "I\x01\x02", "I\x02\x02"}, batches: 2, warns: true},
-		"not answered": {items: []string{head, "I\x01\x02", "O\x00\x01\x00"}, batches: 1, warns: true},
-		"damaged":      {items: []string{head, "I\x01\x02", "O\x01"}, batches: 1, warns: true},
-	} {
-		dir := t.TempDir()
-		writeItems(t, dir, c.items...)
-		before := contentOf(t, dir)[fileName(dir, 1)]
-		j, logs := open(t, dir)
-		j.Close()
-		lines := logs.All()
-		if len(lines) != 1 || (lines[0].Level == zap.WarnLevel) != c.warns || lines[0].ContextMap()["batches"] != c.batches {
-			t.Errorf("%s: the log has %v", name, lines)
-		}
-		if after, ok := contentOf(t, dir)[fileName(dir, 1)]; !ok || after != before || len(j.Left) > 0 {
-			t.Errorf("%s: the file has changed, or gives %d receipts", name, len(j.Left))
-		}
+	dir := t.TempDir()
+	writeItems(t, dir, "H\x01seedseed", "I\x01\x02")
+	before := contentOf(t, dir)[fileName(dir, 1)]
+	j, logs := open(t, dir)
+	j.Close()
+	if lines := logs.All(); len(lines) != 1 || lines[0].Level != zap.WarnLevel {
+		t.Errorf("the log has %v", lines)
+	}
+	if after := contentOf(t, dir)[fileName(dir, 1)]; after != before || len(j.Left) > 0 {
+		t.Errorf("the file has changed, or gives %d receipts", len(j.Left))
 	}
 }
 

@@ -67,7 +67,11 @@ func Open(cfg Config) (*Journal, error) {
 	if err := j.open(); err != nil {
 		return nil, errors.Join(err, j.detach())
 	}
-	reportFirst(cfg.Dir, cfg.Log)
+	// The first format has numbered files in STATE_DIR itself. It does not tell whether a receipt is spent, and to use one
+	// again would lose an equal message. So these files give no receipts, and stay as they are.
+	if numbers, _ := fileNumbers(cfg.Dir); len(numbers) > 0 {
+		notice.OldJournals.Log(cfg.Log, zap.String("STATE_DIR", cfg.Dir))
+	}
 	return j, nil
 }
 

@@ -23,9 +23,9 @@ import (
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
-// nameServer gives each name one address.
+// nameServer gives each name the same addresses.
 type nameServer struct {
-	address atomic.Pointer[string] // or "silent", or "unknown"
+	address atomic.Pointer[string] // separated by spaces; or "silent", or "unknown"
 	delay   time.Duration
 }
 
@@ -36,29 +36,30 @@ func newNameServer(delay time.Duration) *nameServer {
 }
 
 func (n *nameServer) use(c *Config) {
-	c.LookUp = func(_ context.Context, name string) ([]netip.Addr, error) {
+	c.LookUp = func(name string) (all []netip.Addr, _ error) {
 		time.Sleep(n.delay)
 		answer := *n.address.Load()
-		ip, err := netip.ParseAddr(answer)
-		if err != nil {
+		if answer == "silent" || answer == "unknown" {
 			return nil, &net.DNSError{Name: name, Err: answer, IsTimeout: answer == "silent", IsNotFound: answer == "unknown"}
 		}
-		return []netip.Addr{ip}, nil
+		for word := range strings.FieldsSeq(answer) {
+			all = append(all, netip.MustParseAddr(word))
+		}
+		return all, nil
 	}
 }
 
 // named returns a server's address with a name.
 func named(addr string) string { return strings.Replace(addr, "127.0.0.1", "store.test", 1) }
 
-// Each lookup takes longer than the store may be silent. The control is a store whose user prefers duplicates to waiting.
+// Each lookup takes longer than the store may be silent.
 func TestASlowLookupIsNoOutage(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
 	sentinel := redis.StartSentinel(t, server, "")
 	for name, change := range map[string]func(*Config){
-		"one server":  func(*Config) {},
-		"Sentinels":   func(c *Config) { c.Addresses, c.Master = []string{named(sentinel.Addr)}, "main" },
-		"the control": func(c *Config) { c.LookupCounts = true },
+		"one server": func(*Config) {},
+		"Sentinels":  func(c *Config) { c.Addresses, c.Master = []string{named(sentinel.Addr)}, "main" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -68,7 +69,7 @@ func TestASlowLookupIsNoOutage(t *testing.T) {
 				change(c)
 			}, named(server.Addr))
 			s.insist(t, 1, "a")
-			if wasDown := s.Stats().Errors > 0; wasDown != s.cfg.LookupCounts {
+			if s.Stats().Errors > 0 {
 				t.Errorf("%+v; the log has %v", s.Stats(), s.logs.All())
 			}
 		})
@@ -91,90 +92,82 @@ func TestTheCertificateIsCheckedAgainstTheName(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, answer := range []string{"127.0.0.1", "silent"} {
-			dns.address.Store(&answer)
-			l, err := s.connect(t.Context(), fmt.Sprint("store.test:", port))
-			if err == nil {
-				l.Close()
-			}
-			if (err == nil) != isValid || err != nil && CertificateRemedy(err) == "" {
-				t.Errorf("a certificate for %s, and the answer %s: %v", subject, answer, err)
-			}
+		l, err := s.connect(t.Context(), fmt.Sprint("store.test:", port))
+		if err == nil {
+			l.Close()
+		}
+		if (err == nil) != isValid || err != nil && CertificateRemedy(err) == "" {
+			t.Errorf("a certificate for %s: %v", subject, err)
 		}
 	}
 }
 
-// The store fails over while no name server answers. Its former master still takes writes.
-func TestALateAnswerLeadsToTheNewMaster(t *testing.T) {
+// The name moves while no name server answers, and another store has its old address by now.
+func TestANamesOldAddressGetsNoIDs(t *testing.T) {
 	t.Parallel()
-	former, next, dns := redis.Start(t), redis.Start(t), newNameServer(0)
-	_, port, _ := net.SplitHostPort(former.Addr)
-	tap.Listen(t, "127.0.0.2:"+port, func() string { return next.Addr }, tap.Join)
-	s := byHand(t, dns.use, named(former.Addr))
+	stranger, own, dns := redis.Start(t), redis.Start(t), newNameServer(0)
+	_, port, _ := net.SplitHostPort(stranger.Addr)
+	tap.Listen(t, "127.0.0.2:"+port, func() string { return own.Addr }, tap.Join)
+	s := byHand(t, dns.use, named(stranger.Addr))
 
 	dns.address.Store(new("silent"))
 	s.dropConnections() // new ones are needed, although none has failed
 	s.single.disconnect()
-	s.checkHealth(t.Context())
-	s.keep(t, 1, "a", 5)
-	if stats := s.Stats(); stats.Errors > 0 {
-		t.Fatalf("without a name server: %+v", stats)
+	if err := s.Claim(t.Context(), []*Batch{batch(1, "a")}); !names.IsLookupError(err) {
+		t.Errorf("a claim without a name server: %v", err)
 	}
 
 	dns.address.Store(new("127.0.0.2"))
-	await(t, "the new master has the id", func() bool {
-		s.checkHealth(t.Context())
-		return next.Do(t, "exists", nameOf(keys.Key{'a', 1})) == "1"
-	})
-	s.claim(t, 2, "b")
-	b := nameOf(keys.Key{'b', 1})
-	expect(t, "who has the next claim", []string{former.Do(t, "exists", b), next.Do(t, "exists", b)}, "0", "1")
+	s.checkHealth(t.Context())
+	s.claim(t, 1, "a")
+	a := nameOf(keys.Key{'a', 1})
+	expect(t, "who has the claim", []string{stranger.Do(t, "exists", a), own.Do(t, "exists", a)}, "0", "1")
 }
 
-// The server restarts while no name server answers. It may be a former master by now.
-func TestAFailureEndsTheUseOfTheLastAnswer(t *testing.T) {
+func TestEachAddressOfANameIsTried(t *testing.T) {
 	t.Parallel()
 	server, dns := redis.Start(t), newNameServer(0)
-	s := byHand(t, dns.use, named(server.Addr))
-	server.Kill()
-	server.Restart(t)
-	for _, answer := range []string{"silent", "127.0.0.1"} {
-		dns.address.Store(&answer)
-		s.checkHealth(t.Context())
-		if stats := s.Stats(); stats.Down != (answer == "silent") {
-			t.Errorf("with the answer %s: %+v", answer, stats)
-		}
+	dns.address.Store(new("127.0.0.2 127.0.0.1"))
+	byHand(t, dns.use, named(server.Addr)).claim(t, 1, "a")
+}
+
+// Each lookup takes longer than a server may be silent.
+func TestASilentServerComesBackBesideASlowNameServer(t *testing.T) {
+	t.Parallel()
+	addr, cfg := named(redis.Start(t).Addr), Config{Timeout: 500 * time.Millisecond}
+	newNameServer(2 * cfg.Timeout).use(&cfg)
+	s, err := newBackend(cfg)
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer s.silences.stop()
+	s.silences.noteError(addr, time.Now().Add(-cfg.Timeout), context.DeadlineExceeded)
+	await(t, "the server is used again", func() bool { return !s.silences.isSilent(addr) })
 }
 
 // One connection is busy, so a claim needs another. The name server says by now that the name does not exist.
 func TestALookupThatFailsLeavesTheConnections(t *testing.T) {
 	t.Parallel()
-	for _, hasLastAnswer := range []bool{true, false} {
-		store, dns := startService(t), newNameServer(0)
-		s := byHand(t, dns.use, named(store.addr))
-		if !hasLastAnswer { // as for a node that has not been met yet
-			s.names.IsInUse = nil
+	store, dns := startService(t), newNameServer(0)
+	s := byHand(t, dns.use, named(store.addr))
+	isHeld, release, ended := make(chan struct{}), make(chan struct{}), make(chan error)
+	store.behave(func(_ int, command []string) []string {
+		if slices.Contains(command, nameOf(keys.Key{'h', 1})) {
+			close(isHeld)
+			<-release
 		}
-		isHeld, release, ended := make(chan struct{}), make(chan struct{}), make(chan error)
-		store.behave(func(_ int, command []string) []string {
-			if slices.Contains(command, nameOf(keys.Key{'h', 1})) {
-				close(isHeld)
-				<-release
-			}
-			return command
-		})
-		go func() { ended <- s.Claim(t.Context(), []*Batch{batch(1, "h")}) }()
-		<-isHeld
-		dns.address.Store(new("unknown"))
-		err := s.Claim(t.Context(), []*Batch{batch(2, "a")})
-		close(release)
-		if first := <-ended; first != nil || hasLastAnswer && err != nil || !hasLastAnswer && !names.IsLookupError(err) {
-			t.Fatalf("with a last answer: %t; the first claim: %v; the second: %v", hasLastAnswer, first, err)
-		}
-		s.checkHealth(t.Context())
-		if err := s.Claim(t.Context(), []*Batch{batch(3, "b")}); err != nil {
-			t.Error(err)
-		}
+		return command
+	})
+	go func() { ended <- s.Claim(t.Context(), []*Batch{batch(1, "h")}) }()
+	<-isHeld
+	dns.address.Store(new("unknown"))
+	err := s.Claim(t.Context(), []*Batch{batch(2, "a")})
+	close(release)
+	if first := <-ended; first != nil || !names.IsLookupError(err) {
+		t.Fatalf("the first claim: %v; the second: %v", first, err)
+	}
+	s.checkHealth(t.Context())
+	if err := s.Claim(t.Context(), []*Batch{batch(3, "b")}); err != nil {
+		t.Error(err)
 	}
 }

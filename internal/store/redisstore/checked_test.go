@@ -10,7 +10,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
-func TestOnlyThePrecautionPollsATopicsTime(t *testing.T) {
+func TestATopicsTimeIsNotPolled(t *testing.T) {
 	t.Parallel()
 	server, ctx := redis.Start(t), t.Context()
 	store, err := Open(Config{Addresses: []string{server.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop(), Timeout: wait.Limit})
@@ -41,13 +41,7 @@ func TestOnlyThePrecautionPollsATopicsTime(t *testing.T) {
 		t.Error("a look for the page has started the polling")
 	}
 	second := ReadChecked(ctx, store, topic)
-	void(second)
-	third := store.CheckedSince(ctx, topic)
-	if first >= second || second >= third {
-		t.Errorf("a stale time is among %d, %d and %d", first, second, third)
-	}
-	void(third)
-	if !isRenewed() {
-		t.Error("the precaution's time is not polled")
+	if first >= second {
+		t.Errorf("the time %d is stale after %d", second, first)
 	}
 }

@@ -74,9 +74,9 @@ func TestALateHeartbeatIsNoLoss(t *testing.T) {
 	}
 }
 
-// The server reads nothing, so a long command stays in the kernel of this machine.
+// The server reads nothing, so a long command stays in the kernel of this machine. The test runs alone: a process that another
+// test starts has a copy of the socket for a moment, which would keep it open.
 func TestNothingIsSentAfterAConnectionIsClosed(t *testing.T) {
-	t.Parallel()
 	server, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

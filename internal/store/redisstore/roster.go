@@ -123,7 +123,9 @@ func (x *index) SyncRoster(ctx context.Context, pause time.Duration) (refill.Ros
 	if err == nil {
 		x.rosters.put(name, r)
 	}
-	return r.RosterStatus(x.party, x.begun.Load(), now), err
+	status := r.RosterStatus(x.party, x.begun.Load(), now)
+	status.IsResharded = err == nil && x.isResharded.Swap(false)
+	return status, err
 }
 
 // seenRosters has the rosters as this process has last seen them. Like the near cache, it outlives a change of the rules.

@@ -164,40 +164,18 @@ func TestServerThatIsTooOld(t *testing.T) {
 func TestEvictionIsAllowedLater(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t, "--maxmemory-policy", "noeviction")
-	s := byHand(t, nil, server.Addr)
-	for _, policy := range []string{"volatile-lru", "noeviction"} {
-		server.Do(t, "config", "set", "maxmemory-policy", policy)
-		s.checkHealth(t.Context())
-		err := s.Claim(t.Context(), []*Batch{batch(1, "a")})
-		if (err == nil) != (policy == "noeviction") || err != nil && !strings.Contains(err.Error(), "set noeviction") {
-			t.Errorf("with %s: %v", policy, err)
+	for name, addr := range map[string]string{"INFO": server.Addr, "CONFIG GET": hiding(t, server, "maxmemory_policy")} {
+		s := byHand(t, nil, addr)
+		for _, policy := range []string{"volatile-lru", "noeviction"} {
+			server.Do(t, "config", "set", "maxmemory-policy", policy)
+			s.checkHealth(t.Context())
+			_, probed := probe(t, addr)
+			for _, err := range []error{s.Claim(t.Context(), []*Batch{batch(1, "a")}), probed} {
+				if (err == nil) != (policy == "noeviction") || err != nil && !strings.Contains(err.Error(), "set noeviction") {
+					t.Errorf("%s shows %s: %v", name, policy, err)
+				}
+			}
 		}
-	}
-}
-
-// Release 0.3.0 looks only at INFO, and works with such a store. So it is used, but with a warning.
-func TestEvictionThatOnlyConfigTells(t *testing.T) {
-	t.Parallel()
-	server := redis.Start(t, "--maxmemory-policy", "noeviction")
-	addr := hiding(t, server, "maxmemory_policy")
-	s := byHand(t, nil, addr)
-	s.checkHealth(t.Context())
-	if s.logged("maxmemory-policy") {
-		t.Errorf("the log has %v", s.logs.All())
-	}
-	server.Do(t, "config", "set", "maxmemory-policy", "allkeys-lru")
-	s.checkHealth(t.Context())
-	s.keep(t, 1, "abc", 0)
-	if doubts, err := probe(t, addr); err != nil || !strings.Contains(doubts, "allkeys-lru") || !s.logged("may evict ids at any time") || s.logged("evicts ids") {
-		t.Errorf("the probe says %q, %v; the log has %v", doubts, err, s.logs.All())
-	}
-	for _, limit := range []int{1, 0} {
-		server.Do(t, "config", "set", "maxmemory", limit)
-		server.Await(t, "0", "exists", nameOf(keys.Key{'a', 1}))
-	}
-	s.checkHealth(t.Context())
-	if !s.logged("evicts ids") {
-		t.Errorf("the log has %v", s.logs.All())
 	}
 }
 

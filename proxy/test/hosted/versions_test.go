@@ -82,7 +82,7 @@ func TestBrokersWithoutOldVersions(t *testing.T) {
 			send("b", 1)
 			r.Broker.MoveTopicPartition(proxytest.Topic, 0, 1)
 			send("c", 2)
-			if _, err := r.Relay.Cluster.Compacts(proxytest.Topic); err != nil {
+			if _, err := r.Relay.Cluster.Ask(upstream.AboutSettings([]string{proxytest.Topic}, "cleanup.policy"), false); err != nil {
 				t.Error(err)
 			}
 			if n := r.refused.Load(); n > c.guesses {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/upstream"
@@ -168,7 +169,8 @@ func (r loginsRig) count(key kmsg.Key) *atomic.Int32 {
 
 // newRigAs returns another proxy before the first broker, with a login of its own.
 func (r loginsRig) newRigAs(user string) *Rig {
-	other := NewRigAs(r.t, upstream.SASL{Mechanism: upstream.Plain, User: user, Password: upstream.FixedSecret("secret")}, r.Broker, r.Broker.ListenAddrs()[:1], ByHeader)
+	other := NewRigAs(r.t, upstream.SASL{Mechanism: upstream.Plain, User: user, Password: upstream.FixedSecret("secret")}, r.Broker, r.Broker.ListenAddrs()[:1], ByHeader,
+		withPrecaution(idtable.PrecautionOff)) // these users lack DESCRIBE_CONFIGS
 	other.BrokerAddr = other.Addr().String()
 	return other
 }

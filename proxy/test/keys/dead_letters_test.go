@@ -1,6 +1,7 @@
 package keys_test
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,10 +28,21 @@ const deadTopic = "left-out"
 
 func withDeadLetters(c *proxy.Config) { c.Keys.Rules[0].DeadLetter = deadTopic }
 
+const ownTopic = "oncegate-skipped." + Topic
+
+// forEver are the settings without which that topic takes no letters.
+var forEver = map[string]*string{"retention.ms": new("-1")}
+
+func keepingConflicts(c *proxy.Config) { c.Keys.Rules[0].KeepsConflicts = true }
+
+// keepers has both ways to keep a conflict, by their topics.
+var keepers = map[string]func(*proxy.Config){deadTopic: withDeadLetters, ownTopic: keepingConflicts}
+
 // lettersRig is a rig whose rule has a dead-letter topic.
 type lettersRig struct {
 	*Rig
-	t *testing.T
+	t    *testing.T
+	dead string // that topic, unless it is deadTopic
 	// refuses makes the broker refuse dead letters. writes counts the requests with them.
 	refuses *atomic.Bool
 	writes  *atomic.Int32
@@ -39,6 +51,17 @@ type lettersRig struct {
 // withEachStore runs a test with keys in memory, and with a shared store. other is another Oncegate with the same
 // keys: the same one, if they are in memory.
 func withEachStore(t *testing.T, test func(t *testing.T, r lettersRig, other *Rig)) {
+	withEachStoreAt(t, deadTopic, test)
+}
+
+// withEachKeeper is withEachStore for each of keepers.
+func withEachKeeper(t *testing.T, test func(t *testing.T, r lettersRig, other *Rig)) {
+	for dead := range keepers {
+		t.Run(dead, func(t *testing.T) { withEachStoreAt(t, dead, test) })
+	}
+}
+
+func withEachStoreAt(t *testing.T, dead string, test func(t *testing.T, r lettersRig, other *Rig)) {
 	for _, name := range []string{"memory", "shared"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -46,8 +69,8 @@ func withEachStore(t *testing.T, test func(t *testing.T, r lettersRig, other *Ri
 			if name == "shared" {
 				store = Sharing(t, redis.Start(t))
 			}
-			r := lettersRig{NewRig(t, store, withDeadLetters), t, new(atomic.Bool), new(atomic.Int32)}
-			audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 2, nil)
+			r := lettersRig{NewRig(t, store, keepers[dead]), t, dead, new(atomic.Bool), new(atomic.Int32)}
+			audited.CreateTopic(t, audited.Client(t, r.Broker), dead, 2, forEver)
 			r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 				r.Broker.KeepControl()
 				if !hasLetters(req) {
@@ -58,7 +81,7 @@ func withEachStore(t *testing.T, test func(t *testing.T, r lettersRig, other *Ri
 			})
 			other := r.Rig
 			if name == "shared" {
-				other = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), store, withDeadLetters)
+				other = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), store, keepers[dead])
 			}
 			test(t, r, other)
 		})
@@ -81,7 +104,7 @@ func holdFirstWrite(broker *kfake.Cluster) (underWay, goOn chan struct{}) {
 }
 
 func hasLetters(req kmsg.Request) bool {
-	return req.(*kmsg.ProduceRequest).Topics[0].Topic == deadTopic
+	return keepers[req.(*kmsg.ProduceRequest).Topics[0].Topic] != nil
 }
 
 // messages returns a batch with a record for each letter in values, and each word in ids.
@@ -110,7 +133,7 @@ func (r lettersRig) values(topic string) string {
 // keeps fails unless each value is in one of the two topics.
 func (r lettersRig) keeps(values string) {
 	r.t.Helper()
-	stored, dead := r.values(Topic), r.values(deadTopic)
+	stored, dead := r.values(Topic), r.values(cmp.Or(r.dead, deadTopic))
 	for _, v := range values {
 		if !strings.ContainsRune(stored+dead, v) {
 			r.t.Errorf("%c is lost: the topic has %q, the dead-letter topic %q", v, stored, dead)
@@ -151,7 +174,7 @@ func TestDeadLettersOfJoinedRequests(t *testing.T) {
 				const values = "abcdefghijklmnopqrstuvwxyz"
 				var all []*kmsg.ProduceRequest
 				for i, v := range values {
-					all = append(all, ProduceRequest(9, acks, messages(0, string(v), fmt.Sprint(i%5))))
+					all = append(all, ProduceRequest(9, acks, messages(0, string(v), fmt.Sprint(i%5+1))))
 				}
 				for _, got := range r.Dial(t).Burst(append(all, ProduceRequest(9, 1, messages(0, "!", "last")))...) {
 					Expect(t, "code", got[0].Code, 0)
@@ -228,17 +251,21 @@ func TestDeadLettersFailWithoutAcks(t *testing.T) {
 // The first batch is stored, but nobody knows that. The broker acknowledges another message in its slot.
 func TestDeadLetterOfAMessageInAnOldSlot(t *testing.T) {
 	t.Parallel()
-	server := redis.Start(t)
-	for _, store := range []func(*proxy.Config){ByHeader, Sharing(t, server)} {
-		for partition := range int32(2) {
-			lying, l := NewLyingRig(t, WithCode(InDoubt), store, withDeadLetters)
-			r := lettersRig{Rig: lying, t: t}
-			audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
-			l.Once()
-			Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "a", "1")))[0].Code, InDoubt)
-			Expect(t, "second", r.Insist(t, messages(partition, "B", "1")).Code, 0)
-			Expect(t, "topics", []string{r.values(Topic), r.values(deadTopic)}, []string{"a", "B"})
-		}
+	for dead := range keepers {
+		t.Run(dead, func(t *testing.T) {
+			server := redis.Start(t)
+			for _, store := range []func(*proxy.Config){ByHeader, Sharing(t, server)} {
+				for partition := range int32(2) {
+					lying, l := NewLyingRig(t, WithCode(InDoubt), store, keepers[dead])
+					r := lettersRig{Rig: lying, t: t, dead: dead}
+					audited.CreateTopic(t, audited.Client(t, r.Broker), dead, 1, forEver)
+					l.Once()
+					Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "a", "1")))[0].Code, InDoubt)
+					Expect(t, "second", r.Insist(t, messages(partition, "B", "1")).Code, 0)
+					Expect(t, "topics", []string{r.values(Topic), r.values(dead)}, []string{"a", "B"})
+				}
+			}
+		})
 	}
 }
 
@@ -247,7 +274,7 @@ func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
 	t.Parallel()
 	for _, fails := range []bool{false, true} {
 		t.Run(fmt.Sprint("fails=", fails), func(t *testing.T) {
-			withEachStore(t, func(t *testing.T, r lettersRig, other *Rig) {
+			withEachKeeper(t, func(t *testing.T, r lettersRig, other *Rig) {
 				underWay, goOn := holdFirstWrite(r.Broker)
 				c, late := r.Dial(t), ProduceRequest(9, 1, messages(0, "a", "1"))
 				id := c.Send(late)
@@ -272,7 +299,7 @@ func TestDeadLetterOfAnOvertakenMessage(t *testing.T) {
 // has its answer.
 func TestDeadLetterOfAMessageWhoseIDWasFreed(t *testing.T) {
 	t.Parallel()
-	withEachStore(t, func(t *testing.T, r lettersRig, other *Rig) {
+	withEachKeeper(t, func(t *testing.T, r lettersRig, other *Rig) {
 		underWay, goOn := holdFirstWrite(r.Broker)
 		c, late := r.Dial(t), ProduceRequest(9, 1, messages(0, "ac", "1 2"))
 		id := c.Send(late)
@@ -289,7 +316,7 @@ func TestDeadLetterOfAMessageWhoseIDWasFreed(t *testing.T) {
 // The owner first has to fill an old slot. A rival overtakes its last turn.
 func TestDeadLetterOfAnOvertakenLastTurn(t *testing.T) {
 	t.Parallel()
-	withEachStore(t, func(t *testing.T, r lettersRig, other *Rig) {
+	withEachKeeper(t, func(t *testing.T, r lettersRig, other *Rig) {
 		underWay, goOn := make(chan struct{}), make(chan struct{})
 		var requests atomic.Int32
 		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
@@ -321,63 +348,71 @@ func TestDeadLetterOfAnOvertakenLastTurn(t *testing.T) {
 // A rival has filled a producer's first slot, and Oncegate was killed before it answered the producer.
 func TestDeadLetterOfAMessageOvertakenBeforeARestart(t *testing.T) {
 	t.Parallel()
-	r := lettersRig{Rig: NewRig(t, ByHeader, withDeadLetters), t: t}
-	audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
-	direct, b := r.Direct(t), messages(0, "B", "1")
-	b.PID, b.Epoch, b.First = direct.ProducerID(), 0, 0
-	Expect(t, "the rival", direct.Produce(ProduceRequest(9, -1, b))[0].Code, 0)
-	b.Values = "a"
-	Expect(t, "the retry", r.Insist(t, b).Code, 0)
-	r.keeps("aB")
+	for dead := range keepers {
+		t.Run(dead, func(t *testing.T) {
+			r := lettersRig{Rig: NewRig(t, ByHeader, keepers[dead]), t: t, dead: dead}
+			audited.CreateTopic(t, audited.Client(t, r.Broker), dead, 1, forEver)
+			direct, b := r.Direct(t), messages(0, "B", "1")
+			b.PID, b.Epoch, b.First = direct.ProducerID(), 0, 0
+			Expect(t, "the rival", direct.Produce(ProduceRequest(9, -1, b))[0].Code, 0)
+			b.Values = "a"
+			Expect(t, "the retry", r.Insist(t, b).Code, 0)
+			r.keeps("aB")
+		})
+	}
 }
 
 // A rival was on its way into a producer's first or second slot when Oncegate was killed. It arrives just before the
 // retry's write.
 func TestDeadLetterOfAMessageOvertakenAfterARestart(t *testing.T) {
 	t.Parallel()
-	for _, tc := range []struct {
-		earlier       string // the producer's earlier message, if any
-		isOvertaken   bool
-		hasAppendTime bool // then each success has a time, not only that for a full slot
-	}{{"", false, false}, {"", true, false}, {"x", false, false}, {"x", true, false}, {"x", true, true}} {
-		r := lettersRig{Rig: NewRig(t, ByHeader, withDeadLetters), t: t}
-		audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
-		direct := r.Direct(t)
-		producerID := direct.ProducerID()
-		request := func(first int32, values, ids string) *kmsg.ProduceRequest {
-			b := messages(0, values, ids)
-			b.PID, b.Epoch, b.First = producerID, 0, first
-			return ProduceRequest(9, -1, b)
-		}
-		slot := int32(len(tc.earlier))
-		if slot > 0 {
-			Expect(t, "an earlier batch", direct.Produce(request(0, tc.earlier, "0"))[0].Code, 0)
-		}
+	for dead := range keepers {
+		t.Run(dead, func(t *testing.T) {
+			for _, tc := range []struct {
+				earlier       string // the producer's earlier message, if any
+				isOvertaken   bool
+				hasAppendTime bool // then each success has a time, not only that for a full slot
+			}{{"", false, false}, {"", true, false}, {"x", false, false}, {"x", true, false}, {"x", true, true}} {
+				r := lettersRig{Rig: NewRig(t, ByHeader, keepers[dead]), t: t, dead: dead}
+				audited.CreateTopic(t, audited.Client(t, r.Broker), dead, 1, forEver)
+				direct := r.Direct(t)
+				producerID := direct.ProducerID()
+				request := func(first int32, values, ids string) *kmsg.ProduceRequest {
+					b := messages(0, values, ids)
+					b.PID, b.Epoch, b.First = producerID, 0, first
+					return ProduceRequest(9, -1, b)
+				}
+				slot := int32(len(tc.earlier))
+				if slot > 0 {
+					Expect(t, "an earlier batch", direct.Produce(request(0, tc.earlier, "0"))[0].Code, 0)
+				}
 
-		if tc.hasAppendTime {
-			known := r.Kafka.Topics()
-			known.Learn(Topic, r.Broker.TopicInfo(Topic).TopicID)
-			known.WithLog(topics.Partition{Topic: known.Handle([]byte(Topic), [16]byte{})}, func(l *topics.Log) { l.Clock = topics.LogAppendTime })
-		}
-		underWay, goOn := holdFirstWrite(r.Broker)
-		c, retry := r.Dial(t), request(slot, "a", "1")
-		id := c.Send(retry)
-		<-underWay
-		want := []string{"a" + tc.earlier, ""}
-		if tc.isOvertaken {
-			Expect(t, "the rival", direct.Produce(request(slot, "B", "1"))[0].Code, 0)
-			want = []string{"B" + tc.earlier, "a"}
-		}
-		close(goOn)
-		Expect(t, "the retry", AnswersOf(c.Receive(retry, id))[0].Code, 0)
-		Expect(t, "topics", []string{r.values(Topic), r.values(deadTopic)}, want)
+				if tc.hasAppendTime {
+					known := r.Kafka.Topics()
+					known.Learn(Topic, r.Broker.TopicInfo(Topic).TopicID)
+					known.WithLog(topics.Partition{Topic: known.Handle([]byte(Topic), [16]byte{})}, func(l *topics.Log) { l.Clock = topics.LogAppendTime })
+				}
+				underWay, goOn := holdFirstWrite(r.Broker)
+				c, retry := r.Dial(t), request(slot, "a", "1")
+				id := c.Send(retry)
+				<-underWay
+				want := []string{"a" + tc.earlier, ""}
+				if tc.isOvertaken {
+					Expect(t, "the rival", direct.Produce(request(slot, "B", "1"))[0].Code, 0)
+					want = []string{"B" + tc.earlier, "a"}
+				}
+				close(goOn)
+				Expect(t, "the retry", AnswersOf(c.Receive(retry, id))[0].Code, 0)
+				Expect(t, "topics", []string{r.values(Topic), r.values(dead)}, want)
+			}
+		})
 	}
 }
 
 // The rival is in the same request.
 func TestDeadLettersOfOneIDInTwoPartitions(t *testing.T) {
 	t.Parallel()
-	withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
+	withEachKeeper(t, func(t *testing.T, r lettersRig, _ *Rig) {
 		got := r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "a", "1"), messages(1, "B", "1")))
 		Expect(t, "codes", []int16{got[0].Code, got[1].Code}, []int16{0, 0})
 		r.keeps("aB")

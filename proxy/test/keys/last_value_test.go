@@ -3,6 +3,7 @@ package keys_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -131,7 +132,7 @@ func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
 				withPrecaution(c.precaution)(cfg)
 			})
 			if c.policy == "unknown" {
-				refuseSettings(r)
+				refuseSettings(r, kerr.InvalidRequest)
 			}
 			write(t, r, "k=o k=n#1")
 			write(t, r, "k=o k=n#1")
@@ -140,18 +141,20 @@ func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
 	})
 }
 
-// refuseSettings lets the broker refuse to tell the settings of topics.
-func refuseSettings(r *Rig) {
+// refuseSettings lets the broker refuse to tell the settings of topics, until allow is called.
+func refuseSettings(r *Rig, with *kerr.Error) (allow func()) {
+	var isAllowed atomic.Bool
 	r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.KeepControl()
 		resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
 		for _, asked := range req.(*kmsg.DescribeConfigsRequest).Resources {
 			resp.Resources = append(resp.Resources, kmsg.DescribeConfigsResponseResource{
-				ErrorCode: kerr.TopicAuthorizationFailed.Code, ResourceType: asked.ResourceType, ResourceName: asked.ResourceName,
+				ErrorCode: with.Code, ResourceType: asked.ResourceType, ResourceName: asked.ResourceName,
 			})
 		}
-		return resp, nil, true
+		return resp, nil, !isAllowed.Load()
 	})
+	return func() { isAllowed.Store(true) }
 }
 
 // An ordinary topic has payments, and logins without an id under the same record key. Neither equal logins nor those from

@@ -148,17 +148,31 @@ func aborted(t *testing.T, broker *kfake.Cluster, value string) {
 	}
 }
 
-// One producer's clock is ahead. The messages behind its own must not count as stored just now, or
+// One producer's clock is a little ahead. The messages behind its own must not count as stored just now, or
 // equal new ones would be left out.
 func TestRebuildBehindAFutureTimestamp(t *testing.T) {
 	t.Parallel()
 	before, now := NewRig(t), time.Now()
-	before.Insist(t, Plain(0, "a", now.Add(time.Hour).UnixMilli()))
+	before.Insist(t, Plain(0, "a", now.Add(time.Minute).UnixMilli()))
 	before.Insist(t, Plain(0, "b", now.Add(-2*time.Hour).UnixMilli()))
 	r := NewRigBefore(t, before.Broker, before.Broker.ListenAddrs(), ByContent, func(c *proxy.Config) { c.Keys.Rebuild = true })
 	Expect(t, "within its window", r.Insist(t, Plain(0, "a", now.UnixMilli())), Answer{0, 0, 0})
 	Eventually(t, "the old key is forgotten", func() bool { return r.KeyStats().Stored == 1 })
 	Expect(t, "after its window", r.Insist(t, Plain(0, "b", now.UnixMilli())), Answer{0, 0, 2})
+}
+
+// A timestamp far ahead does not say when its message was stored. Its window may be over, and no reading may bring its id back.
+func TestRebuildRevivesNoIDFromTheFuture(t *testing.T) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		before, ahead := NewRig(t), time.Now().Add(time.Hour).UnixMilli()
+		future, present := Plain(0, "a", ahead), Plain(0, "b", Recent)
+		future.IDs, present.IDs = "1", "2"
+		before.Insist(t, future)
+		before.Insist(t, present)
+		r := podOn(t, before.Broker, ByHeader, store, filling)
+		Expect(t, "the id from the present", r.Insist(t, present), Answer{0, 0, 1})
+		Expect(t, "the id from the future", r.Insist(t, future), Answer{0, 0, 2})
+	})
 }
 
 // A broker does not know a partition for a moment. The topic is still there, so its keys must be read.

@@ -45,7 +45,7 @@ func TestReplayFromBeforeTheWindowEndsWithItsLastValue(t *testing.T) {
 			write(t, r, c.replay...)
 			Expect(t, "the last value after a second replay", lastValues(r, t)["k"], c.values[len(c.values)-1:])
 			if c.policy == "compact" {
-				r.SaidOnce(t, "a repeat on a compacted topic is stored again", "a whole window")
+				r.SaidOnce(t, "a repeat on a compacted topic is stored again", "precaution=off")
 			}
 		}
 	})

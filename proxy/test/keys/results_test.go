@@ -16,6 +16,7 @@ import (
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/proxy/test/steptest"
 	"github.com/oncegate/oncegate/test/kit/batches"
+	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
 // These tests are about what each record of a rule is counted as.
@@ -128,6 +129,42 @@ func TestRejectedRecordsAreCounted(t *testing.T) {
 	Expect(t, "counts", tallyOf(r), stats.Tally{Stored: 1, Rejected: 3, Conflicts: 1})
 }
 
+func TestMessagesWhoseIDWasNeverSetAreNoRepeats(t *testing.T) {
+	t.Parallel()
+	const zeros = "00000000-0000-0000-0000-000000000000"
+	for rejects, want := range map[bool]stats.Tally{false: {Stored: 1, LeftOut: 1, NoID: 4}, true: {Stored: 1, LeftOut: 1, NoID: 2, Rejected: 2}} {
+		rule := byID
+		rule.RejectMissing = rejects
+		r := NewRig(t, Ruled(rule))
+		c := r.Dial(t)
+		for _, words := range []string{"0=a", "0=b", zeros + "=c", zeros + "=d", "00=e", "00=e"} {
+			sendWords(c, words)
+		}
+		Expect(t, "counts", tallyOf(r), want)
+	}
+}
+
+func TestAFullMemoryRefusesNewIDsAndForgetsNone(t *testing.T) {
+	t.Parallel()
+	r := NewRig(t, Ruled(byID), func(c *proxy.Config) { c.Keys.Bytes, c.Keys.MostIDs = 400, 160 })
+	Expect(t, "new records", stored(t, r, manyIDs(0, 130)), 130)
+	r.Logged(t, "the memory for ids is nearly full")
+	Expect(t, "new records", stored(t, r, manyIDs(0, 20)), 0)
+	for n := range 20 {
+		Expect(t, "code", sendWords(r.Dial(t), fmt.Sprintf("more-%d=a", n)), 0)
+	}
+	c := r.Dial(t)
+	Expect(t, "a new id", sendWords(c, "new=a"), wire.RequestTimedOut)
+	r.Logged(t, "the memory for ids is full")
+	Expect(t, "a repeat", sendWords(c, "more-0=a"), 0)
+	Expect(t, "a record that would overtake the new id", sendWords(c, "x"), wire.RequestTimedOut)
+	Expect(t, "new records", stored(t, r, manyIDs(0, 130)), 0)
+	Expect(t, "all records", r.Direct(t).End(0), 150)
+
+	c.Send(ProduceRequest(9, 0, messages(0, "", "unanswered"))) // with acks=0, an error would be a loss
+	wait.Until(t, "it is stored", func() bool { return r.Direct(t).End(0) == 151 })
+}
+
 // No broker sees the checksum of a batch whose records are skipped.
 func TestDamagedBatchIsRefused(t *testing.T) {
 	t.Parallel()
@@ -142,7 +179,7 @@ func TestWrongRulesAreNamed(t *testing.T) {
 	plain := steptest.Plain
 	words := func(format string, n int) (all string) {
 		for i := range n {
-			all += fmt.Sprintf(format+" ", i)
+			all += fmt.Sprintf(format+" ", i+1)
 		}
 		return all
 	}
@@ -170,7 +207,7 @@ func TestWrongRulesAreNamed(t *testing.T) {
 		"tombstones":          {byJSON, batches.Of(batches.Plain(), tombstones...), nil},
 		"repeats":             {byID, plain(strings.Repeat("1=a ", 50)), nil},
 		"a few conflicts":     {byID, plain(words("%d=a", 2000) + words("%d=b", 15)), nil},
-		"conflicts":           {byID, plain(words("1=%d", 11)), []string{"are skipped", "only have a new time or schema, name the other fields with compare=", "conflict=reject", "docs/skipped.md", Topic + " header:id"}},
+		"conflicts":           {byID, plain(words("1=%d", 11)), []string{"are skipped", "only have a new time or schema, name the other fields with compare=", "remove conflict=drop", "docs/skipped.md", Topic + " header:id"}},
 		"conflicts, observed": {with(func(r *idtable.Rule) { r.Observe = true }), plain(words("1=%d", 11)), []string{"enforce would not store"}},
 		"conflicts, rejected": {with(func(r *idtable.Rule) { r.RejectConflicts = true }), plain(words("1=%d", 11)), []string{"are rejected", "remove conflict=reject"}},
 	} {

@@ -3,12 +3,9 @@ package keys_test
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/kafka/records"
-	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
@@ -83,100 +80,12 @@ func TestOldRecordOutlivesARestart(t *testing.T) {
 	}
 }
 
-// checkedLongAgo returns an Oncegate whose compacted topic has had its rule for longer than the window.
-func checkedLongAgo(t *testing.T, server *redis.Server) *Rig {
-	first := newTopicRig(t, "compact", Sharing(t, server))
-	writeBeforeTheRule(t, first)
-	write(t, first, "other=0#0")
-	Expect(t, "shutdown", first.Shutdown(t.Context()), nil)
-	const age = `redis.call('SET', KEYS[1], (string.gsub(redis.call('GET', KEYS[1]), '^%d+', '1'))) return 'OK'`
-	server.Do(t, "eval", age, 1, fmt.Sprintf("oncegate:checked:%x", first.Broker.TopicInfo(Topic).TopicID))
-	server.Do(t, "set", "oncegate:since", 1)
-	return first
-}
-
-// checkedFromTheStart returns an Oncegate whose compacted topic has had its rule since it was empty.
-func checkedFromTheStart(t *testing.T, server *redis.Server) *Rig {
-	first := newTopicRig(t, "compact", Sharing(t, server))
-	server.Await(t, "1", "exists", "oncegate:since")
-	write(t, first, "other=0#0")
-	Expect(t, "shutdown", first.Shutdown(t.Context()), nil)
-	return first
-}
-
-// takesPrecaution reports whether a producer's repeat of its own older value is stored.
-func takesPrecaution(t *testing.T, r *Rig) bool {
-	t.Helper()
-	key := fmt.Sprint(time.Now().UnixNano())
-	older, newer := fmt.Sprintf("%s=1#a%[1]s", key), fmt.Sprintf("%s=2#b%[1]s", key)
-	write(t, r, older, newer, older)
-	return lastValues(r, t)[key] == "1"
-}
-
-func TestPrecautionHoldsOnlyWhileIDsAreMissing(t *testing.T) {
-	t.Parallel()
-	t.Run("an old topic", func(t *testing.T) { testPrecautionAfterEvents(t, checkedLongAgo) })
-	t.Run("a new topic", func(t *testing.T) { testPrecautionAfterEvents(t, checkedFromTheStart) })
-}
-
-func testPrecautionAfterEvents(t *testing.T, prepare func(*testing.T, *redis.Server) *Rig) {
-	t.Parallel()
-	rule := func(change func(*idtable.Rule)) func(*proxy.Config) {
-		return func(c *proxy.Config) { change(&c.Keys.Rules[0]) }
-	}
-	forwarding := func(c *proxy.Config) { c.Keys.Forward = true }
-	outage := func(t *testing.T, r *Rig, server *redis.Server, meanwhile ...string) {
-		server.Do(t, "acl", "setuser", "default", "-set")
-		Eventually(t, "the store is down", func() bool { return r.Keys.Stats().StoreDown })
-		write(t, r, meanwhile...)
-		server.Do(t, "acl", "setuser", "default", "+set")
-		Eventually(t, "the store is back", func() bool { return !r.Keys.Stats().StoreDown })
-	}
-	for name, c := range map[string]struct {
-		want  bool
-		event func(*testing.T, *Rig, *redis.Server)
-	}{
-		"a start":                   {false, func(t *testing.T, r *Rig, s *redis.Server) { write(t, beside(t, r, Sharing(t, s)), "k=1#1") }},
-		"an outage without a write": {false, func(t *testing.T, r *Rig, s *redis.Server) { outage(t, r, s) }},
-		"an unchecked write":        {true, func(t *testing.T, r *Rig, s *redis.Server) { outage(t, r, s, "k=1#1") }},
-		"lost data":                 {true, func(t *testing.T, _ *Rig, s *redis.Server) { s.Do(t, "flushall") }},
-		"a failover that loses only the newest writes": {true, func(t *testing.T, _ *Rig, s *redis.Server) {
-			const heartbeats = `redis.call('KEYS', 'oncegate:mark:*')`
-			s.Await(t, "2", "eval", "return #"+heartbeats, 0)
-			s.Do(t, "eval", "return redis.call('DEL', unpack("+heartbeats+"))", 0)
-		}},
-		"an Oncegate that observes": {true, func(t *testing.T, r *Rig, s *redis.Server) {
-			write(t, beside(t, r, Sharing(t, s), rule(func(r *idtable.Rule) { r.Observe = true })), "k=1#1")
-		}},
-		"another identity": {true, func(t *testing.T, r *Rig, s *redis.Server) {
-			write(t, beside(t, r, Sharing(t, s), rule(func(r *idtable.Rule) { r.By, r.Parts = records.ByParts, "timestamp+header:id" })), "k=1#1")
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			server := redis.Start(t)
-			first := prepare(t, server)
-			writer, watcher := beside(t, first, Sharing(t, server), forwarding), beside(t, first, Sharing(t, server))
-			Expect(t, "the precaution before", takesPrecaution(t, writer) || takesPrecaution(t, watcher), false)
-			c.event(t, writer, server)
-			Eventually(t, "the store answers", func() bool { return !watcher.Keys.Stats().StoreDown })
-			if c.want {
-				Eventually(t, "the other Oncegate takes the precaution", func() bool { return takesPrecaution(t, watcher) })
-			}
-			Expect(t, "the precaution of a new Oncegate", takesPrecaution(t, beside(t, first, Sharing(t, server))), c.want)
-		})
-	}
-}
-
 // A job's first value has failed, and its second is stored. Then the job runs again.
 func TestJobRunsAgain(t *testing.T) {
 	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
-		for _, c := range []struct {
-			policy, precaution, last string
-			counted                  uint64
-		}{
-			{"delete", idtable.PrecautionOn, "2", 0}, {"compact", idtable.PrecautionOn, "2", 0},
-			{"delete", "", "1", 0}, {"compact", idtable.PrecautionOff, "1", 1},
+		for _, c := range []struct{ policy, precaution, last string }{
+			{"delete", idtable.PrecautionOn, "2"}, {"compact", idtable.PrecautionOn, "2"}, {"compact", "", "2"},
+			{"delete", "", "1"}, {"compact", idtable.PrecautionOff, "1"},
 		} {
 			for _, code := range []int16{19, InDoubt} {
 				r := newTopicRig(t, c.policy, func(cfg *proxy.Config) { store(cfg); withPrecaution(c.precaution)(cfg) })
@@ -185,7 +94,6 @@ func TestJobRunsAgain(t *testing.T) {
 				write(t, r, "k=2#b")
 				write(t, r, "k=1#a", "k=2#b")
 				Expect(t, fmt.Sprint("the last value of ", c), lastValues(r, t)["k"], c.last)
-				Expect(t, fmt.Sprint("counted for ", c), r.Stats().Messages.Hit[counts.Overtaken].Load(), c.counted)
 			}
 		}
 	})

@@ -150,11 +150,13 @@ func TestEachCallWaitsForTheStore(t *testing.T) {
 			server := redis.Start(t)
 			way, broker := newBreaking(t, server), Guarded(t, Users()...)
 			login := upstream.SASL{Mechanism: upstream.Plain, User: "root", Password: upstream.FixedSecret("cherry")}
+			precaution := withPrecaution("")
 			if c.lacksRead {
+				precaution = withPrecaution("off") // she lacks DESCRIBE_CONFIGS, too
 				login.User, login.Password = "alice", upstream.FixedSecret("apple")
 			}
-			other := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, server))
-			r := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, way.Server), Patient)
+			other := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, server), precaution)
+			r := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, way.Server), Patient, precaution)
 			Expect(t, "the stored id", other.Dial(t).Produce(rows("k=a#1"))[0].Code, 0)
 			broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
 			Expect(t, "the pending id", other.Dial(t).Produce(rows("k=b#2"))[0].Code, InDoubt)

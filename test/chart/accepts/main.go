@@ -147,7 +147,7 @@ func (o *oncegate) check() error {
 			values[name] = value
 		}
 	}
-	var environ []string
+	environ := []string{"KUBERNETES_SERVICE_HOST=10.0.0.1"}
 	for name, value := range values {
 		// In a running pod, these files come from a Secret or a ConfigMap.
 		if strings.HasPrefix(value, "/etc/oncegate") {

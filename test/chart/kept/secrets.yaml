@@ -3,6 +3,8 @@ upstream:
   brokers: [kafka:9092]
 gateway:
   enabled: true
+  settings:
+    LISTEN_OPEN: on
 settings:
   AWS_SECRET_ACCESS_KEY: s3cr3t
   AWS_SESSION_TOKEN: s3cr3t

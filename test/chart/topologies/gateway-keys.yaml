@@ -6,5 +6,7 @@ injector:
 gateway:
   enabled: true
   replicas: 1
+  settings:
+    IDEMPOTENCY_STORE: memory
   idempotencyKeys:
     - payments-* header:idempotency-key enforce

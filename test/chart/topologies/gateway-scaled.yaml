@@ -1,5 +1,5 @@
 # A gateway that scales automatically, for clients outside the cluster, with credentials
-# from a Secret.
+# from a Secret. Its clients log in.
 injector:
   enabled: false
 gateway:
@@ -14,6 +14,10 @@ gateway:
     IDEMPOTENCY_STORE: redis://redis:6379
     UPSTREAM_TLS: on
     UPSTREAM_TLS_CA_FILE: /etc/oncegate/ca.pem
+    UPSTREAM_SASL_MECHANISM: SCRAM-SHA-512
+    LISTEN_TLS_CERT_FILE: /etc/oncegate/cert.pem
+    LISTEN_TLS_KEY_FILE: /etc/oncegate/key.pem
+    LISTEN_SASL_FILE: /etc/oncegate/users
   settingsFrom:
     configMaps: [kafka]
     secrets: [kafka-credentials]

@@ -10,6 +10,8 @@ gateway:
     UPSTREAM_TLS: on
     UPSTREAM_SASL_MECHANISM: AWS_MSK_IAM
     UPSTREAM_SASL_AWS_REGION: eu-west-1
+    LISTEN_OPEN: on
+    IDEMPOTENCY_STORE: memory
   idempotencyKeys: [payments-* header:idempotency-key enforce]
   persistence:
     enabled: true

@@ -104,7 +104,7 @@ func produce() error {
 func value(n int) string {
 	switch {
 	case *shared:
-		return fmt.Sprintf(`{"id":"%d"}`, n)
+		return fmt.Sprintf(`{"id":"%d"}`, n+1)
 	case n%4 == 3:
 		return `{"id":"equal"}`
 	}

@@ -26,12 +26,12 @@ Encoder = Callable[[int], tuple[bytes | None, dict[str, bytes]]]
 
 
 def cloud_events(args: argparse.Namespace) -> Encoder:
-    """Two tills count their sales from 0. The SDK adds the present time."""
+    """Two tills count their sales from 1. The SDK adds the present time."""
     to_message = to_binary_event if args.format == "binary" else to_structured_event
 
     def encode(number: int) -> tuple[bytes | None, dict[str, bytes]]:
         sale, till = divmod(number, 2)
-        attributes = {"type": "sale", "source": f"/tills/{till}", "id": str(sale)}
+        attributes = {"type": "sale", "source": f"/tills/{till}", "id": str(sale + 1)}
         message = to_message(CloudEvent(attributes, {"item": "coffee"}))
         return message.value, message.headers
 

@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // configFor returns a configuration for plain TCP, and the logs that are written with it.
 func configFor() (Config, *observer.ObservedLogs) {
 	core, logs := observer.New(zapcore.DebugLevel)
-	return Config{ClientID: "oncegate", DialTimeout: wait.Limit, Network: TCP, Log: zap.New(core)}, logs
+	return Config{ClientID: "oncegate", DialTimeout: wait.Limit, Log: zap.New(core)}, logs
 }
 
 // connect connects to addr, and closes the connection when the test ends.

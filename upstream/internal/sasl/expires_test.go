@@ -17,7 +17,7 @@ func TestTokenThatExpiresInAFraction(t *testing.T) {
 	}))
 	defer endpoint.Close()
 	before := time.Now()
-	token, expires, err := TokenFromEndpoint(endpoint.URL, "unused", FixedSecret("unused"), nil)(t.Context())
+	token, expires, err := tokenFromEndpoint(endpoint.URL, "unused", FixedSecret("unused"), nil)(t.Context())
 	if err != nil || token != "a.b.c" || expires.Before(before.Add(3598*time.Second)) || time.Until(expires) > time.Hour {
 		t.Errorf("%q until %v, %v", token, expires, err)
 	}

@@ -79,12 +79,6 @@ func secretArguments(arguments []string) (secrets []string) {
 	return secrets
 }
 
-// TokenFromEndpoint gets tokens by the client credentials grant (RFC 6749, section 4.4).
-func TokenFromEndpoint(tokenURL, clientID string, clientSecret Secret, scopes []string) TokenSource {
-	endpoint := oauth.Endpoint{URL: tokenURL, ClientID: clientID, ClientSecret: clientSecret, Scopes: scopes}
-	return endpoint.Token
-}
-
 // TokenFromAWS signs a token for MSK. It finds its credentials where AWS's own tools do:
 // environment, profile, web identity, instance or container role.
 func TokenFromAWS(region string) TokenSource {

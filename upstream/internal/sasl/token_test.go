@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/config/oauth"
 	"github.com/oncegate/oncegate/test/kit/secured"
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
@@ -51,6 +52,11 @@ func TestTokenFromCommand(t *testing.T) {
 	}
 }
 
+func tokenFromEndpoint(url, clientID string, clientSecret Secret, scopes []string) TokenSource {
+	endpoint := oauth.Endpoint{URL: url, ClientID: clientID, ClientSecret: clientSecret, Scopes: scopes}
+	return endpoint.Token
+}
+
 // The endpoint is asked by the client credentials grant. Its errors may repeat what it was
 // sent, but must not reveal a secret.
 func TestTokenFromEndpoint(t *testing.T) {
@@ -76,11 +82,11 @@ func TestTokenFromEndpoint(t *testing.T) {
 	defer endpoint.Close()
 	defer http.DefaultTransport.(*http.Transport).CloseIdleConnections()
 
-	token, expires, err := TokenFromEndpoint(endpoint.URL, "oncegate", FixedSecret(secret), []string{"kafka", "read"})(t.Context())
+	token, expires, err := tokenFromEndpoint(endpoint.URL, "oncegate", FixedSecret(secret), []string{"kafka", "read"})(t.Context())
 	if err != nil || token != "abc" || time.Until(expires) < 59*time.Minute {
 		t.Errorf("%q until %v, %v", token, expires, err)
 	}
-	_, _, err = TokenFromEndpoint(endpoint.URL, "oncegate", FixedSecret(wrong), nil)(t.Context())
+	_, _, err = tokenFromEndpoint(endpoint.URL, "oncegate", FixedSecret(wrong), nil)(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "UPSTREAM_SASL_TOKEN_URL") || strings.Contains(err.Error(), wrong) || strings.Contains(err.Error(), url.QueryEscape(wrong)) {
 		t.Errorf("with a wrong secret: %v", err)
 	}

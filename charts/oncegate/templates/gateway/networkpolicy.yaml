@@ -1,8 +1,8 @@
 {{- if and .Values.gateway.enabled .Values.gateway.networkPolicy.enabled }}
 {{- $labels := dict "root" . "component" "gateway" }}
 {{- $gateway := .Values.gateway }}
-# If the gateway logs in to Kafka, every client that reaches it acts with its
-# credentials. So only some clients may connect.
+# If the gateway logs in to Kafka, its clients act with its rights. So only some
+# may connect.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -68,7 +68,7 @@ func TestAuditListsMoreThanItsMemoryHolds(t *testing.T) {
 	broker := clitest.Broker(t, "t")
 	all := make([]kgo.Record, 2*n)
 	for i := range all {
-		all[i].Value = fmt.Appendf(nil, `{"id":%d}`, i%n)
+		all[i].Value = fmt.Appendf(nil, `{"id":%d}`, i%n+1)
 	}
 	clitest.Produce(t, clitest.Producer(t, broker), "t", all...)
 	next := 0
@@ -78,7 +78,7 @@ func TestAuditListsMoreThanItsMemoryHolds(t *testing.T) {
 			Offset int
 			First  int `json:"first_offset"`
 		}
-		if err := json.Unmarshal([]byte(line), &got); err != nil || got.ID != fmt.Sprint(next) || got.Offset != n+next || got.First != next {
+		if err := json.Unmarshal([]byte(line), &got); err != nil || got.ID != fmt.Sprint(next+1) || got.Offset != n+next || got.First != next {
 			t.Fatalf("line %d: %v: %s", next, err, line)
 		}
 		next++

@@ -2,7 +2,6 @@ package check
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -157,9 +156,6 @@ func (r *Running) reach(ctx context.Context, addr string) error {
 	return nil
 }
 
-// ErrNoProblemsPath means that the running Oncegate can't be asked for its problems.
-var ErrNoProblemsPath = errors.New("the running Oncegate is of an earlier release, which does not tell its problems; restart it")
-
 // Problems asks the Oncegate at an ADMIN_ADDRESS what keeps producers from writing.
 func Problems(ctx context.Context, admin string, quick bool) ([]string, error) {
 	path, timeout := problemsPath, 3*adminTimeout // another probe may be running
@@ -175,5 +171,5 @@ func Problems(ctx context.Context, admin string, quick bool) ([]string, error) {
 	case resp.StatusCode == http.StatusServiceUnavailable:
 		return strings.Split(strings.TrimSpace(text), "\n"), nil
 	}
-	return nil, ErrNoProblemsPath
+	return nil, fmt.Errorf("%s has answered %s", admin, resp.Status)
 }

@@ -41,7 +41,7 @@ func fill(t *testing.T, k *kfake.Cluster, topic string, n int, record func(i int
 
 func order(i int) *kgo.Record {
 	return &kgo.Record{
-		Value:   fmt.Appendf(nil, `{"meta": {"eventId": "private-%d"}, "customer": %d, "seen": {"private-%[1]d": 1}}`, i, i%5),
+		Value:   fmt.Appendf(nil, `{"meta": {"eventId": "private-%d"}, "customer": %d, "seen": {"private-%[1]d": 1}}`, i, i%5+1),
 		Headers: []kgo.RecordHeader{{Key: "traceparent", Value: []byte("private")}},
 	}
 }
@@ -59,7 +59,8 @@ func TestCheckLooksForIDs(t *testing.T) {
 		}
 		return &kgo.Record{Value: fmt.Appendf(nil, `{"id": %d}`, i)}
 	})
-	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=payments json:id enforce window=7d; orders json:meta.id observe")
+	// Without IDEMPOTENCY_BYTES, the estimate would depend on this machine.
+	clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS=payments json:id enforce window=7d; orders json:meta.id observe", "IDEMPOTENCY_BYTES=64MiB")
 	if text := checked(t, "ids", 0, names...); strings.Contains(text, "private") {
 		t.Errorf("content is shown:\n%s", text)
 	}
@@ -163,6 +164,21 @@ func TestCheckSaysThatItMayNotRead(t *testing.T) {
 	}
 }
 
+// missing=reject accepts the id 0.
+func TestCheckKnowsIDsThatWereNeverSet(t *testing.T) {
+	t.Parallel()
+	k, _ := clitest.Cluster(t)
+	for topic, first := range map[string]string{"orders": `0`, "payments": `"00000000-0000-0000-0000-000000000000"`} {
+		ids := []string{first, `1`, `2`}
+		fill(t, k, topic, len(ids), func(i int) *kgo.Record { return &kgo.Record{Value: []byte(`{"id":` + ids[i] + `}`)} })
+		clitest.SetWithPorts(t, "IDEMPOTENCY_KEYS="+topic+" json:id enforce missing=reject")
+		r := checkJSON(t)
+		if !strings.Contains(r.String(), "never set") || strings.Contains(faultsOf(r), "missing=reject refuses") != (topic == "payments") {
+			t.Errorf("%s", &r)
+		}
+	}
+}
+
 // The registry asks for TLS and a login.
 func TestCheckAsksTheRegistry(t *testing.T) {
 	t.Parallel()
@@ -187,7 +203,7 @@ func TestCheckAsksTheRegistry(t *testing.T) {
 	ca, secret := file(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: registry.Certificate().Raw})), file([]byte("private\n"))
 	k, _ := clitest.Cluster(t)
 	fill(t, k, "orders", 6, func(i int) *kgo.Record {
-		return &kgo.Record{Value: binary.AppendVarint([]byte{0, 0, 0, 0, 7}, int64(i))}
+		return &kgo.Record{Value: binary.AppendVarint([]byte{0, 0, 0, 0, 7}, int64(i+1))}
 	})
 	for _, c := range []struct {
 		set   []string

@@ -41,7 +41,7 @@ func TestCheckJudgesWhatARuleLeavesOut(t *testing.T) {
 	t.Parallel()
 	topics := map[string]func(int) *kgo.Record{
 		"customers": func(i int) *kgo.Record {
-			return &kgo.Record{Value: fmt.Appendf(nil, `{"id":%d,"customer":%d}`, i, i%20)}
+			return &kgo.Record{Value: fmt.Appendf(nil, `{"id":%d,"customer":%d}`, i+1, i%20+1)}
 		},
 		"equal": twice(func(*kgo.Record, int) {}),
 		"retimed": twice(func(r *kgo.Record, id int) {
@@ -191,6 +191,7 @@ func TestCheckHasNoWarningForARightSetup(t *testing.T) {
 	rights := slices.Concat(
 		allow("orders", kmsg.ACLOperationWrite, kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs),
 		allow("payments", kmsg.ACLOperationWrite, kmsg.ACLOperationDescribeConfigs),
+		allow("oncegate-skipped.orders", kmsg.ACLOperationCreate, kmsg.ACLOperationWrite, kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs),
 	)
 	clitest.Cluster(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "secret"), kfake.User("PLAIN", "gate", "secret", rights...))
 	const warning = "may write to payments, but not read"

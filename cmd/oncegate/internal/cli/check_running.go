@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -35,7 +34,7 @@ func checkRunning(ctx context.Context, env config.Environ, strict bool, stdout, 
 		return 1
 	}
 	problems, err := check.Problems(ctx, admin, !strict)
-	if err != nil && (strict || !errors.Is(err, check.ErrNoProblemsPath)) {
+	if err != nil {
 		problems = []string{"it is not known whether producers can write: " + err.Error()}
 	}
 	code := 0

@@ -77,15 +77,15 @@ func TestCheckSaysThatDeadLettersCanNotBeWritten(t *testing.T) {
 	wait.Until(t, "the strict check fails", func() bool { return checkSays(t, "--strict", 1, "batches with repeats get errors") })
 }
 
-// After an upgrade without a restart, the new binary asks the old process.
-func TestCheckOfAnEarlierRelease(t *testing.T) {
+// The server is ready, but does not tell its problems.
+func TestCheckWithoutAListOfProblems(t *testing.T) {
 	t.Parallel()
 	mux := http.NewServeMux()
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ready") })
-	old := httptest.NewServer(mux)
-	defer old.Close()
-	clitest.Set(t, "ADMIN_ADDRESS="+old.Listener.Addr().String())
-	if !checkSays(t, "", 0, "ready\n") || !checkSays(t, "--strict", 1, "earlier release") || !checkSays(t, "--strict --json", 2, "takes no other argument") {
+	server := httptest.NewServer(mux)
+	defer server.Close()
+	clitest.Set(t, "ADMIN_ADDRESS="+server.Listener.Addr().String())
+	if !checkSays(t, "", 0, "it is not known") || !checkSays(t, "--strict", 1, "404") || !checkSays(t, "--strict --json", 2, "takes no other argument") {
 		t.Error("only the strict check must fail")
 	}
 }

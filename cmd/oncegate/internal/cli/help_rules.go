@@ -26,14 +26,14 @@ IDENTITY is one of these parts, or several joined by +:
   timestamp          the producer's time, only together with another part
 
 observe stores every message, and counts the repeats. enforce skips them, and tells
-the producer that they are stored. If two different messages have the same id, the
-second one is skipped, too. So test the id first, and keep what is skipped.
+the producer that they are stored. A message with a known id, but another record key
+or value, is a conflict. It is kept in the topic oncegate-skipped.TOPIC until you decide.
 
   window=7d          how long an id is known (default: IDEMPOTENCY_WINDOW, 24h)
-  dead-letter=TOPIC  keep each skipped message in that topic
   compare=PARTS      what must be equal in a repeat; otherwise it is a conflict
-  conflict=reject    refuse a conflict, instead of skipping it
-  conflict=drop      skip conflicts, and don't take them for a sign of a wrong rule
+  dead-letter=TOPIC  keep conflicts in that topic instead, and all repeats, too
+  conflict=reject    refuse a conflict, instead of keeping it
+  conflict=drop      skip conflicts like repeats; none waits for a decision
   missing=reject     refuse a message that has no id
   precaution=on      store a repeat again if its record key's last value may need it
   precaution=off     never do that, not even on a compacted topic
@@ -42,9 +42,10 @@ second one is skipped, too. So test the id first, and keep what is skipped.
 Find an id, try the rule, and start Oncegate with it:
 
     oncegate audit --topic payments --suggest
-    export IDEMPOTENCY_KEYS='payments json:id enforce compare=json:amount dead-letter=payments-skipped'
+    export IDEMPOTENCY_KEYS='payments json:id enforce'
     oncegate check kafka
     STATE_DIR=/var/lib/oncegate oncegate
 
 STATE_DIR keeps the ids across a restart. Several Oncegates need IDEMPOTENCY_STORE instead.
+On Kubernetes, an enforced rule always needs that setting: a URL, or memory for a single pod.
 `

@@ -18,24 +18,11 @@ const podWarnings = "POD_WARNINGS"
 // warnOfPod repeats the injector's warnings in the log and on the status page.
 func warnOfPod(env config.Environ, page *telemetry.Warnings, log *zap.Logger) {
 	for line := range strings.Lines(env.Get(podWarnings)) {
-		// The injector can't read files and Secrets, so two warnings are left to warnOfOwnIDs and fitMemory.
+		// The injector can't read files and Secrets, so one warning is left to fitMemory.
 		line = strings.TrimSpace(line)
-		if line == "" || strings.Contains(line, inject.OwnIDs) || strings.Contains(line, inject.LowMemory) {
+		if line == "" || strings.Contains(line, inject.LowMemory) {
 			continue
 		}
 		warn(page, log, "pod: "+line, telemetry.Warning{Kind: notice.PodWarned, Detail: line, IsHarmless: !strings.Contains(line, inject.NoEffect)})
 	}
-}
-
-// warnOfOwnIDs warns while an injected sidecar enforces rules without a shared store. The other
-// pods then don't know its ids.
-func warnOfOwnIDs(env config.Environ, cfg *config.Config, rules config.KeyRules, page *telemetry.Warnings, log *zap.Logger) {
-	const cause = "own ids"
-	_, injected := env.Lookup(podWarnings)
-	enforces := rules.Enforces()
-	if !injected || !enforces || usesStore(cfg) {
-		page.End(cause)
-		return
-	}
-	warn(page, log, cause, telemetry.Warning{Kind: notice.IDsOfOnePod})
 }

@@ -1,10 +1,11 @@
 package cli
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/cmd/oncegate/internal/inject"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
@@ -43,28 +44,31 @@ func (w *watched) levelOf(kind *notice.Kind) notice.Level {
 	return ""
 }
 
-// The sidecar knows its rules and its store, also where the injector could only guess.
-func TestIDsOfAPod(t *testing.T) {
+// The start, oncegate config and oncegate check kafka agree.
+func TestInAPodAnEnforcedRuleNeedsAStore(t *testing.T) {
 	t.Parallel()
-	const guess = "POD_WARNINGS=if IDEMPOTENCY_KEYS_FILE has a rule with enforce, " + inject.OwnIDs
-	for name, c := range map[string]struct {
-		settings []string
-		warns    bool
-	}{
-		"rules from a ConfigMap": {[]string{"POD_WARNINGS=", "IDEMPOTENCY_KEYS=a key enforce"}, true},
-		"a right guess":          {[]string{guess, "IDEMPOTENCY_KEYS=a key enforce"}, true},
-		"only observed":          {[]string{guess, "IDEMPOTENCY_KEYS=a key observe"}, false},
-		"a store from a Secret":  {[]string{guess, "IDEMPOTENCY_KEYS=a key enforce", "IDEMPOTENCY_STORE=redis://127.0.0.1:1"}, false},
-		"no sidecar":             {[]string{"IDEMPOTENCY_KEYS=a key enforce"}, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := startWatched(t, c.settings...)
-			want := 0
-			if c.warns {
-				want = 1
-			}
-			if page := w.notices(); strings.Count(page, "each pod has") != want || w.logs.FilterMessageSnippet("each pod has").Len() != want {
-				t.Errorf("the page has %s, the log %v", page, w.logs.All())
+	clitest.Set(t, inPod, "UPSTREAM_BROKERS=127.0.0.1:1", "IDEMPOTENCY_KEYS=a key enforce")
+	for _, args := range [][]string{nil, {"config"}, {"check", "kafka"}} {
+		var out strings.Builder
+		if code := clitest.Run(t, args, &out, &out); code == 0 || !strings.Contains(out.String(), needsStore) {
+			t.Errorf("%q: exit code %d: %s", args, code, &out)
+		}
+	}
+}
+
+const inPod, needsStore = "KUBERNETES_SERVICE_HOST=127.0.0.1", "an enforced rule needs IDEMPOTENCY_STORE"
+
+func TestInAPodAFileCanEnforceOnlyWithAStore(t *testing.T) {
+	for store, want := range map[string]string{"": "observe", "memory": "enforce"} {
+		t.Run(want, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "rules")
+			rewrite(t, file, "a key observe")
+			w := startWatched(t, inPod, "POD_WARNINGS=", "IDEMPOTENCY_KEYS_FILE="+file, "IDEMPOTENCY_STORE="+store)
+			w.hangUp()
+			rewrite(t, file, "a key enforce")
+			w.hangUp()
+			if rules := w.state().Rules; len(rules) != 1 || rules[0].Mode != want || strings.Contains(w.notices(), needsStore) != (store == "") {
+				t.Errorf("the rules are %+v, and the page has %s", rules, w.notices())
 			}
 		})
 	}

@@ -98,13 +98,13 @@ func (w *unmatchedWatch) ask(ctx context.Context, names []string) []string {
 	}
 	plain := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return strings.Contains(name, "*") })
 	if len(plain) > 0 { // this usually spares the list of all topics
-		existing, _ = w.topics(ctx, plain)
+		existing, _ = existingTopics(ctx, w.cluster, plain)
 		names = slices.DeleteFunc(names, matches)
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	existing, err := w.topics(ctx, nil)
+	existing, err := existingTopics(ctx, w.cluster, nil)
 	if err != nil {
 		return names
 	}
@@ -194,12 +194,12 @@ func warningOfUnmatched(name string, candidates []string) telemetry.Warning {
 
 func causeOfUnmatched(name string) string { return "no topic for " + name }
 
-// topics returns those of the named topics that exist, or all topics if names is nil.
-func (w *unmatchedWatch) topics(ctx context.Context, names []string) (existing []string, err error) {
+// existingTopics returns those of the named topics that exist, or all topics if names is nil.
+func existingTopics(ctx context.Context, cluster *upstream.Cluster, names []string) (existing []string, err error) {
 	const version = 4 // the first that can ask without creating a topic
 	req := upstream.AboutTopics(version, names)
 	req.AllowAutoTopicCreation = false
-	resp, err := kafkalog.AskAny(ctx, w.cluster, req, false)
+	resp, err := kafkalog.AskAny(ctx, cluster, req, false)
 	if err != nil {
 		return nil, err
 	}

@@ -76,13 +76,14 @@ func TestFindOddIDsOfSeveralParts(t *testing.T) {
 	}
 }
 
-func TestFindProvesNoConflictWithoutCompare(t *testing.T) {
+func TestFindDoubtsAConflictWithoutCompare(t *testing.T) {
 	t.Parallel()
 	_, send := clitest.RuledPayments(t, "payments json:id enforce dead-letter=left-out")
 	first := clitest.Payment("a", "1", 5, 0)
 	send(first)
 	send(first, clitest.Payment("a", "1", 5, 1))
-	clitest.Expect(t, "find --topic payments --id a", 0, "repeat of 0/0", "differs from 0/0 in json:sent;", "compare=", "!oncegate restore")
+	clitest.Expect(t, "find --topic payments --id a", 0, "repeat of 0/0", "differs from 0/0 in json:sent;", "--letter 0/1 --dismiss", "A repeat with a new time looks the same")
+	clitest.Expect(t, "restore --topic payments --conflicts", 2, "needs compare=", "1 conflicts differ from their originals only in times")
 }
 
 func TestFindListsAConflictBehindAFloodOfRepeats(t *testing.T) {

@@ -24,7 +24,7 @@ const maxListed = 1000
 type search struct {
 	Report
 	req        restore.Request
-	canRestore bool // the ids are those of the topic's rule, which has compare=
+	canRestore bool // the ids are those of the topic's rule, which says what a conflict is
 	commands   Commands
 	compare    *identity.Identity
 	typed      []string          // a pasted column is still one
@@ -93,12 +93,15 @@ func Search(ctx context.Context, req restore.Request, progress restore.Progress,
 // newSearch returns a search that compares the messages that have the same id under By.
 func newSearch(req restore.Request, commands Commands) (s *search, err error) {
 	s = &search{commands: commands, stories: make(map[string]*Story), recent: make(map[*Story]int)}
-	s.Topic = newReach(req.Topic)
+	s.Topic, s.Sees = newReach(req.Topic), SeesNone
 	s.Identity, s.Since = req.By.Parts, idtext.Time(req.Since.UnixMilli())
 	if req.Rule != nil {
 		s.Compare, s.canRestore = req.Rule.Compare, req.Rule.Parts == req.By.Parts
 	}
-	s.req = req.Comparing(cmp.Or(s.Compare, wholeMessage))
+	if s.Compare == identity.Content {
+		s.Compare = ""
+	}
+	s.req = req.Comparing(cmp.Or(s.Compare, identity.Content))
 	s.typed = req.IDs.Typed
 	req.IDs.Loosen()
 	for _, id := range req.IDs.Typed {

@@ -18,6 +18,7 @@ type Report struct {
 	IDs      []*Story `json:"ids"`
 	Topic    *Reach   `json:"topic"`
 	Letters  *Reach   `json:"dead_letter_topic"` // nil if none was read
+	Sees     Sight    `json:"sees"`
 	// WithoutID counts the messages of the topic whose id is missing or can't be read.
 	WithoutID int64 `json:"without_id"`
 	// Unseen are the parts of Compare that no message with one of the ids has, if there is a letter to compare.
@@ -25,6 +26,16 @@ type Report struct {
 	// Example is any id of the topic, if one of the typed ids was not found.
 	Example *idtext.Spelling `json:"example_id,omitempty"`
 }
+
+// Sight says which skipped messages a search can see.
+type Sight string
+
+// The values of Sight.
+const (
+	SeesNone      Sight = "none"      // no dead-letter topic was read
+	SeesConflicts Sight = "conflicts" // the rule keeps no repeats
+	SeesAll       Sight = "all"
+)
 
 // Story is what happened to the messages with one id.
 type Story struct {

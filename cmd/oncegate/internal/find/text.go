@@ -36,16 +36,20 @@ func (r *Report) String() string {
 	if r.WithoutID > 0 {
 		fmt.Fprintf(&b, "  messages without a readable %s: %d\n", printable.Text(r.Identity), r.WithoutID)
 	}
-	if r.Letters == nil {
-		b.WriteString("read no dead-letter topic, so a skipped message does not show\n")
-	} else {
+	if r.Letters != nil {
 		r.Letters.write(&b)
+	}
+	switch r.Sees {
+	case SeesNone:
+		b.WriteString("read no dead-letter topic, so a skipped message does not show\n")
+	case SeesConflicts:
+		b.WriteString("without dead-letter=, a rule keeps only conflicts, so a skipped repeat does not show\n")
 	}
 	return b.String()
 }
 
 func (r *Report) writeStory(b *strings.Builder, s *Story) {
-	fmt.Fprintf(b, "%s: %s\n", printable.Text(s.ID), s.summary())
+	fmt.Fprintf(b, "%s: %s\n", printable.Text(s.ID), s.summary(r.Sees))
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
 	for _, c := range s.Stored {
 		fmt.Fprintf(w, "  stored at %v\t%s\n", c.Place, c.line())
@@ -91,7 +95,7 @@ func (r *Report) writeStory(b *strings.Builder, s *Story) {
 
 // summary returns the first line. People decide by it whether to pay again, so it must not say "0 stored" of a message that
 // has only expired.
-func (s *Story) summary() string {
+func (s *Story) summary(sees Sight) string {
 	switch {
 	case len(s.Similar) > 0:
 		return "not found in this spelling, but a similar id is there"
@@ -99,7 +103,13 @@ func (s *Story) summary() string {
 		return "not found"
 	}
 	text := fmt.Sprintf("%d skipped", s.Skipped)
-	if s.Copies > 0 || s.original == restore.NotDeleted {
+	if sees == SeesConflicts {
+		text = fmt.Sprintf("%d kept as a conflict", s.Skipped)
+	}
+	switch {
+	case sees == SeesNone:
+		text = fmt.Sprintf("%d stored", s.Copies)
+	case s.Copies > 0 || s.original == restore.NotDeleted:
 		text = fmt.Sprintf("%d stored, %s", s.Copies, text)
 	}
 	if s.undecided > 0 {

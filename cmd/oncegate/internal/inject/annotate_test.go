@@ -15,16 +15,16 @@ import (
 func TestWarningsAreLogged(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)
 	i := &injector{sidecar: sidecarOf(t, small), log: zap.New(core)}
-	for _, mode := range []string{"observe", "enforce"} {
+	for _, port := range []string{"8080", "9191"} {
 		body := `{"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": {"uid": "1", "namespace": "pay", "object": {
-			"metadata": {"generateName": "shop-5d4f-", "annotations": {"oncegate.io/upstream-brokers": "kafka:9092", "oncegate.io/env.IDEMPOTENCY_KEYS": "a key ` + mode + `"}},
-			"spec": {"containers": [{"name": "app"}]}}}}`
+			"metadata": {"generateName": "shop-5d4f-", "annotations": {"oncegate.io/upstream-brokers": "kafka:9092"}},
+			"spec": {"containers": [{"name": "app", "ports": [{"containerPort": ` + port + `}]}]}}}}`
 		i.handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/pods-of-namespace", strings.NewReader(body)))
 	}
 	if logs.Len() != 1 {
 		t.Fatalf("the log has %v", logs.All())
 	}
-	if got := fmt.Sprint(logs.All()[0].ContextMap()); !strings.Contains(got, "namespace:pay pod:shop-5d4f-") || !strings.Contains(got, OwnIDs) {
+	if got := fmt.Sprint(logs.All()[0].ContextMap()); !strings.Contains(got, "namespace:pay pod:shop-5d4f-") || !strings.Contains(got, "uses port 9191") {
 		t.Error(got)
 	}
 }

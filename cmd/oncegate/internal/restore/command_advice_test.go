@@ -89,7 +89,7 @@ func TestTheCheckAdvisesARestoreThatWorksWithPrecaution(t *testing.T) {
 	send(clitest.Payment("e", "2", 7, 2))
 	clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS="+rule)
 	said := clitest.Expect(t, "check kafka --strict", 1, "whose json:id it lacks: 1", "restore leaves out the 1 whose record key")
-	withoutDryRun, _, _ := strings.Cut(clitest.Advice(said)[0], " --dry-run")
+	withoutDryRun, _, _ := strings.Cut(clitest.Advice(said)[1], " --dry-run") // the first shows them as open conflicts
 	clitest.Expect(t, withoutDryRun, 1, "put back into payments: 1\n")
-	clitest.Expect(t, "check kafka --strict", 1, "!it lacks", "not in payments, and have no original there: 1, at 0/1")
+	clitest.Expect(t, "check kafka --strict", 1, "!it lacks", "open conflicts of payments: 1")
 }

@@ -101,6 +101,17 @@ func TestRestoreConflictsComparesWithTheTopic(t *testing.T) {
 	restoreStep{clitest.PaymentsRule, "--conflicts", 0, 1, []string{"put back into payments: 0\n", "stored before: 1\n"}}.run(t, broker)
 }
 
+// Earlier releases took 0 for an id, and their letters must still come back. Here a second part makes the gate skip it.
+func TestRestoreConflictsWhoseIDWasNeverSet(t *testing.T) {
+	t.Parallel()
+	broker := clitest.Broker(t, "payments", "left-out")
+	gate := clitest.Producer(t, clitest.GateBefore(t, broker, "IDEMPOTENCY_KEYS=payments json:id+json:account enforce dead-letter=left-out"))
+	clitest.Produce(t, gate, "payments", clitest.Payment("0", "1", 5, 0))
+	clitest.Produce(t, gate, "payments", clitest.Payment("0", "1", 5, 1), clitest.Payment("0", "1", 6, 2))
+	restoreStep{clitest.PaymentsRule, "--conflicts", 0, 2, []string{"put back into payments: 1\n"}}.run(t, broker)
+	restoreStep{clitest.PaymentsRule, "--conflicts", 0, 2, []string{"put back into payments: 0\n"}}.run(t, broker)
+}
+
 // One conflict is the newest message of its record key. The other's record key has got a later value.
 func TestRestoreConflictsKeepsLastValues(t *testing.T) {
 	t.Parallel()

@@ -21,7 +21,7 @@ func TestEvidenceGivesNoFalseAllClear(t *testing.T) {
 	}{
 		"the control":            {stored: []kgo.Record{clitest.Payment("x", "1", 99, 100)}, says: noTwin},
 		"a clock that is behind": {stored: []kgo.Record{clitest.Payment("x", "1", 99, 197)}, says: "clock is behind:\n    id x"},
-		"the id is compared":     {stored: []kgo.Record{clitest.Payment("x", "1", 99, 201)}, compare: "content", says: "covers the id"},
+		"the id is compared":     {stored: []kgo.Record{clitest.Payment("x", "1", 99, 201)}, compare: "content", says: "include the id"},
 		"a second conflict":      {letters: []kgo.Record{clitest.LetterOf(clitest.Payment("b", "1", 99, 201), 1, true)}, says: "may be stored:\n    id b"},
 		"a log that went back":   {letters: []kgo.Record{clitest.LetterOf(clitest.Payment("x", "1", 99, 201), 2, false)}, says: "may be gone"},
 	} {

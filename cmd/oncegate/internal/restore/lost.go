@@ -33,7 +33,7 @@ func NewLosses(topic *audit.Topic, registry *identity.Registry) *Losses {
 
 // idOf returns a digest of a record's id, or 0 if it has none. isRead is false if that is not known.
 func (all *Losses) idOf(ctx context.Context, by *identity.Identity, r *identity.Record) (id uint64, isRead bool) {
-	reader := identity.Reader{Registry: all.registry, Topic: all.topic.Name}
+	reader := identity.Reader{Registry: all.registry, Topic: all.topic.Name, KeepsUnset: true}
 	text, lack, err := reader.Read(ctx, by, r)
 	if err != nil || lack.Why != identity.Found {
 		return 0, err == nil && !lack.Why.IsOfRegistry()

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"fmt"
 	"io/fs"
 	"math"
 	"path"
@@ -15,6 +16,14 @@ const (
 	groupsV2 = "sys/fs/cgroup"
 	groupsV1 = "sys/fs/cgroup/memory"
 )
+
+// MachineMemory returns the machine's memory in bytes, or 0 if the system does not show it as Linux does.
+func MachineMemory(root fs.FS) int64 {
+	text, _ := fs.ReadFile(root, "proc/meminfo")
+	var kibibytes int64
+	_, _ = fmt.Sscanf(string(text), "MemTotal: %d kB", &kibibytes)
+	return kibibytes << 10
+}
 
 // ContainerMemory returns the smallest memory limit of the control groups that
 // this process is in, in bytes, or 0 if there is none. Groups are nested, and the

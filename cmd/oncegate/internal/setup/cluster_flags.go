@@ -14,7 +14,7 @@ import (
 type ClusterFlags struct {
 	Brokers    string // UPSTREAM_BROKERS
 	Properties string // UPSTREAM_PROPERTIES_FILE
-	BrokersBy  string // the name of the flag that gave brokers
+	brokersBy  string // the name of the flag that gave brokers
 }
 
 // AddTo defines the flags. Their help begins with prefix.
@@ -40,10 +40,10 @@ func (f *ClusterFlags) AsFlagSet() *flag.FlagSet {
 
 func (f *ClusterFlags) setBrokers(name string) func(string) error {
 	return func(text string) error {
-		if f.Brokers != "" && f.BrokersBy != name && f.Brokers != text {
-			return fmt.Errorf("--%s names other addresses; leave one of them out", f.BrokersBy)
+		if f.Brokers != "" && f.brokersBy != name && f.Brokers != text {
+			return fmt.Errorf("--%s names other addresses; leave one of them out", f.brokersBy)
 		}
-		f.Brokers, f.BrokersBy = text, name
+		f.Brokers, f.brokersBy = text, name
 		_, _, err := input.Brokers(text)
 		return err
 	}

@@ -66,7 +66,9 @@ func ruleFindsIDs(_ *scene, s *sign) bool { return s.rule != nil && s.rule.Doubt
 
 func storeIsUp(v *scene, _ *sign) bool { return !v.keys.StoreDown }
 
-func storeHasRoom(v *scene, _ *sign) bool { return v.keys.StoreFill < sizing.NearlyFull }
+func storeHasRoom(v *scene, _ *sign) bool {
+	return max(v.keys.StoreFill, v.keys.MemoryFill) < sizing.NearlyFull
+}
 
 // windowIsWhole reports whether the notice's rule knows the ids of its whole window. For a notice about no
 // topic, all rules must.

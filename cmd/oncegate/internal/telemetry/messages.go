@@ -67,5 +67,6 @@ func messagesOf(p *proxy.Proxy) Messages {
 			totals.NotStopped += n
 		}
 	}
+	totals.Exceptions["overtaken"] = 0 // the precaution has ended this exception, but users' queries may still name it
 	return totals
 }

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/skipped/inbox"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
@@ -17,7 +18,7 @@ import (
 
 // This file shows the count of a rule's open conflicts: in the verdict, in the log, and as a gauge.
 
-// OpenConflicts is the watch of one rule.
+// OpenConflicts is the watch of one of a rule's dead-letter topics.
 type OpenConflicts struct {
 	*inbox.Watch
 	Rule, Topics, DeadLetter string
@@ -29,25 +30,31 @@ type OpenConflicts struct {
 	loggedFailure *notice.Kind
 }
 
-// ShowOpenConflicts sets the watches, by the names of their rules.
-func (s *Server) ShowOpenConflicts(all map[string]*OpenConflicts) { s.openConflicts.Store(&all) }
+// ShowOpenConflicts sets the watches, by the names of their rules. A rule that is listed without any has no dead letters.
+func (s *Server) ShowOpenConflicts(all map[string][]*OpenConflicts) { s.openConflicts.Store(&all) }
 
-// watchOf returns the watch of a rule, or nil.
-func (s *Server) watchOf(rule string) *OpenConflicts {
+// watchesOf returns the watches of a rule, and whether it is listed.
+func (s *Server) watchesOf(rule string) (watches []*OpenConflicts, isListed bool) {
 	if all := s.openConflicts.Load(); all != nil {
-		return (*all)[rule]
+		watches, isListed = (*all)[rule]
 	}
-	return nil
+	return watches, isListed
 }
 
 // openOf returns how many conflicts of a rule are open, or nil if nobody knows. An outdated count can only keep an alarm up.
 func (s *Server) openOf(rule string) *ledger.Tally {
-	if w := s.watchOf(rule); w != nil {
-		if status := w.Status(); status.Open > 0 || status.IsCurrent() {
-			return &status.Tally
-		}
+	watches, isKnown := s.watchesOf(rule)
+	var sum ledger.Tally
+	for _, w := range watches {
+		status := w.Status()
+		isKnown = isKnown && status.IsCurrent()
+		sum.Open = min(sum.Open+status.Open, ledger.MaxCount+1)
+		sum.Topics = append(sum.Topics, status.Topics...)
 	}
-	return nil
+	if !isKnown && sum.Open == 0 {
+		return nil
+	}
+	return &sum
 }
 
 // NoteCount is called at each beat of a watch. It logs what has changed.
@@ -61,7 +68,7 @@ func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 	case status.Open == 0:
 		s.Log.Info("no conflict is open any more", about...)
 	default:
-		line := s.commands().Restore(s.ruleFor(w.Topics), status.Topics[0], w.DeadLetter).Conflicts().DryRun()
+		line := s.commandForOpen(w, status.Topics[0])
 		remedy := strings.Replace(notice.OpenConflicts.Remedy, notice.ConflictsCommand, line.Quoted(), 1)
 		notice.OpenConflicts.LogShown(s.Log.With(about...), "", zap.Int("open", status.Open), zap.Strings("topics", status.Topics), zap.String("remedy", remedy))
 	}
@@ -95,7 +102,8 @@ func failureToCount(status *inbox.Status) *notice.Kind {
 // countedConflicts returns the signs of all watches.
 func (s *status) countedConflicts(v *scene) (all []sign) {
 	for _, rule := range v.rules {
-		if w := s.watchOf(rule.Name); w != nil {
+		watches, _ := s.watchesOf(rule.Name)
+		for _, w := range watches {
 			for _, one := range w.signs(v.now) {
 				one.isOfTrial = rule.Rule.Observe && one.Topic == ""
 				all = append(all, one)
@@ -109,9 +117,13 @@ func (w *OpenConflicts) signs(now time.Time) (all []sign) {
 	status := w.Status()
 	for _, topic := range status.Topics {
 		one := newSign(notice.OpenConflicts, Subject{Topic: topic})
-		one.what = fmt.Sprintf("the rule %s has %s skipped conflicts that wait for a decision", w.Rule, status.Number())
+		owner := "the rule " + w.Rule
+		if match.IsOwnLetters(w.DeadLetter) { // the rule's other topics have counts of their own
+			owner = "the topic " + topic
+		}
+		one.what = fmt.Sprintf("%s has %s skipped conflicts that wait for a decision", owner, status.Number())
 		if status.Open == 1 {
-			one.what = fmt.Sprintf("the rule %s has 1 skipped conflict that waits for a decision", w.Rule)
+			one.what = owner + " has 1 skipped conflict that waits for a decision"
 		}
 		all = append(all, one)
 	}
@@ -137,8 +149,8 @@ func (s *status) withoutDecided(v *scene, all []sign) []sign {
 	marked := &s.proxy.Stats().Messages.DeadLetters.Marked
 	isDecided := func(rule *proxy.RuleState, topic string) bool {
 		isRead := marked.AreRead(topic) // before the count, which is then at least as new
-		w := s.watchOf(rule.Name)
-		return isRead && w != nil && w.Status().Open == 0
+		watches, _ := s.watchesOf(rule.Name)
+		return isRead && len(watches) > 0 && !slices.ContainsFunc(watches, func(w *OpenConflicts) bool { return w.Status().Open > 0 })
 	}
 	return slices.DeleteFunc(all, func(one sign) bool {
 		if one.kind != notice.ClientConflicts && one.kind != notice.ConflictsSkipped {

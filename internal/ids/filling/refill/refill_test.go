@@ -33,6 +33,42 @@ func TestWhenWritesWait(t *testing.T) {
 	expect("closed", 60_000, false)
 }
 
+func TestWritesAwaitOnlyLostIDs(t *testing.T) {
+	var g Gap
+	expect := func(what string, want bool) {
+		t.Helper()
+		if g.AwaitsLost(Terms{}) != want || g.AwaitsLost(Terms{Observes: true}) || g.AwaitsLost(Terms{Forwards: true}) {
+			t.Errorf("%s: the gap is %+v", what, g)
+		}
+	}
+	changeRule := func(epoch uint64) {
+		g = g.Successor()
+		g.Meet(epoch, 0)
+	}
+	g.Meet(1, 0)
+	expect("a first reading", false)
+	g.Meet(2, 0)
+	expect("a failover during it", false)
+	g.Close(2)
+	expect("all is read", false)
+	g.Meet(3, 0)
+	expect("a loss", true)
+	g.Meet(4, 0)
+	expect("another loss", true)
+	g = g.Successor()
+	changeRule(4)
+	expect("the rule changes twice meanwhile", true)
+	g.Stop(4)
+	expect("the reading has failed", false)
+	g.Close(4)
+	changeRule(4)
+	expect("the rule changes while nothing is lost", false)
+	g.Close(4)
+	g.Meet(5, 0)
+	g.NoteResharding()
+	expect("a cluster has grown", false)
+}
+
 func TestRoom(t *testing.T) {
 	enforced, observed := Terms{}, Terms{Observes: true}
 	if !enforced.HasRoom(7000, 10_000, 5, true, 0.8) || enforced.HasRoom(7000, 10_000, 6, true, 0.8) || !enforced.HasRoom(7000, 0, 6, true, 0.8) {
@@ -56,7 +92,7 @@ func TestOnlyAMissingOrTruncatedBookmarkBeginsAgain(t *testing.T) {
 	}
 }
 
-func TestNoIDOutlivesAWindowThatEndsOnTime(t *testing.T) {
+func TestNoIDOutlivesItsWindow(t *testing.T) {
 	const now, window = 1_000_000, 60_000
 	trial, enforced := Terms{Window: window, Observes: true}, Terms{Window: window}
 	if trial.FillsSharedStore(true) || !trial.FillsSharedStore(false) || !enforced.FillsSharedStore(true) {
@@ -66,12 +102,11 @@ func TestNoIDOutlivesAWindowThatEndsOnTime(t *testing.T) {
 		t.Error("a window that is shorter than a round is filled")
 	}
 	for _, c := range []struct {
-		ahead      int64
-		endsOnTime bool
-		ids        int
-	}{{1000, true, 1}, {window, true, 0}, {window, false, 1}} {
+		ahead int64
+		ids   int
+	}{{1000, 1}, {window / 10, 0}, {window, 0}} {
 		var chunk Chunk
-		l, r := Learner{Window: window, SkipsFuture: c.endsOnTime}, Record{Timestamp: now + c.ahead}
+		l, r := Learner{Window: window}, Record{Timestamp: now + c.ahead}
 		r.Key = keys.Key{1}
 		if l.Add(&chunk, &r, now); len(chunk.IDs) != c.ids {
 			t.Errorf("%+v: got %d ids", c, len(chunk.IDs))

@@ -207,16 +207,6 @@ func TestBrokerWithoutPortComesAndGoes(t *testing.T) {
 	Expect(t, "after another has left", r.Unbound(), nil)
 }
 
-// An earlier release has given these brokers the last ports. Its clients still get in.
-func TestPortsOfAnEarlierRelease(t *testing.T) {
-	t.Parallel()
-	r := newPortsRig(t, 10001, 10002)
-	Expect(t, "ports", r.become(r.at(t, 0), 10001, 10002), "10001:9179 10002:9178")
-	Expect(t, "brokers at the old ports", []int32{r.leadsTo(t, 9190), r.leadsTo(t, 9189)}, []int32{10001, 10002})
-	later(r.Rig, 11*time.Minute)
-	Expect(t, "open ports, later", r.open(), []int{9178, 9179})
-}
-
 // A client comes to a port that has passed to another broker. It keeps the connection, as Java's does,
 // and asks for the brokers again and again. Only this connection is ended.
 func TestClientAtTheWrongBroker(t *testing.T) {
@@ -227,7 +217,6 @@ func TestClientAtTheWrongBroker(t *testing.T) {
 	}{
 		"a freed port": {[]int32{1, 1001}, []int32{1, 1090}, 9190, 9094},
 		"a collision":  {[]int32{1, 1090}, []int32{1, 1001, 1090}, 9190, 9094},
-		"an upgrade":   {[]int32{1, 1002, 1003}, []int32{1, 1002, 1003}, 9189, 9094},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -40,7 +40,7 @@ func TestPortsAreRemembered(t *testing.T) {
 	few := []int{9093, 9094, 9095, 9096, 9190}
 	Expect(t, "spares of a new sidecar", start(true), few)
 	Expect(t, "spares after a start without clients", start(false), few)
-	Expect(t, "ports, without those of an earlier release", start(false, upstream.Broker{ID: 7}, upstream.Broker{ID: 101}), []int{9100, 9111})
+	Expect(t, "ports", start(false, upstream.Broker{ID: 7}, upstream.Broker{ID: 101}), []int{9100, 9111})
 	Expect(t, "spares after a restart", start(false), []int{9093, 9094, 9095, 9096, 9100, 9111, 9190})
 
 	write := func(content string) {

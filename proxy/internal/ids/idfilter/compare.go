@@ -26,7 +26,7 @@ type comparedSoFar struct {
 
 // noticeUnseenParts gives a notice while none of a topic's records has had one of the compared parts. got was read with id.
 func (rep *reporter) noticeUnseenParts(id *records.Identity, got *records.Keyed) {
-	if id.Compare == "" || got.Declared == 0 {
+	if id.Compare == "" || id.Compare == identity.Content || got.Declared == 0 {
 		return
 	}
 	key := comparison{id.Topic, id.Compare}

@@ -13,8 +13,9 @@ func TestConflictAdviceFitsTheRule(t *testing.T) {
 		rule       idtable.Rule
 		has, lacks string
 	}{
-		{idtable.Rule{}, "dead-letter=", restore},
-		{idtable.Rule{DeadLetter: "left-out"}, "with compare=, and then run 'oncegate " + restore, "dead-letter="},
+		{idtable.Rule{}, "remove conflict=drop", restore},
+		{idtable.Rule{KeepsConflicts: true}, "with compare=; otherwise run 'oncegate " + restore, "dead-letter="},
+		{idtable.Rule{DeadLetter: "left-out"}, "with compare=; otherwise run 'oncegate " + restore, "dead-letter="},
 		{idtable.Rule{DeadLetter: "left-out", Compare: "json:amount"}, restore, "with compare="},
 		{idtable.Rule{DeadLetter: "left-out", RejectConflicts: true}, "remove conflict=reject", restore},
 		{idtable.Rule{DeadLetter: "left-out", Observe: true}, "check kafka", restore},

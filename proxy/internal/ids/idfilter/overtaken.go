@@ -11,7 +11,7 @@ import (
 )
 
 // A success proves that a slot has a batch's ids, but not its content: a rival may have been first (rivals.go). Then the
-// acknowledged record is the conflict, and its digests must not become the entry. So a rule with compare= or conflict=reject
+// acknowledged record is the conflict, and its digests must not become the entry. So a rule that compares exactly
 // reads such a slot back. That also shows the offsets, if the rival had another order. A later rule needs them to find the originals.
 
 // noteAcknowledged records a broker's success for the verdict's records. If the slot has other content, the batch needs a new
@@ -31,16 +31,22 @@ func (j *job) noteAcknowledged(offset int64) error {
 		return err
 	}
 	var hasConflict, isReordered, isUnread bool
+	mayHoldRival := mayDiffer && j.mayHaveBeenFull()
+	keepsConflicts := j.kb.Rule.KeepsConflicts && !j.kb.Identity.Exact
 	for rank, o := range all {
 		r := &logged[rank]
-		if hasFine(*r) {
+		switch {
+		case !hasFine(*r):
+		case !o.IsFound && mayHoldRival && keepsConflicts: // without digests, the next verdict takes it for a conflict
+			hasConflict, r.Sum, r.Fine = true, 0, keys.Fine{}
+		default:
 			hasConflict = hasConflict || r.Differs(o.Place)
 			isReordered = isReordered || o.Offset != endOf(offset, rank)
 			isUnread = isUnread || !o.IsFound
 			r.Sum, r.Fine = o.Sum, o.Fine
 		}
 	}
-	if isUnread && mayDiffer && j.mayHaveBeenFull() {
+	if isUnread && mayHoldRival {
 		j.client.Notice(notices.Notice{Kind: notice.RepeatUncompared, Topic: j.kb.Topic})
 	}
 	// This ends the claim, so the unknown offset below is only for the client, whose records don't lie in a row.
@@ -75,10 +81,12 @@ func (j *job) doubtsAboutSlot() (mayDiffer, mayBeReordered bool) {
 	case !slices.ContainsFunc(kb.Records, hasFine):
 		return false, false
 	case !j.store.IsShared():
-		return !j.cfg.Keys.HasOneContent(kb), !j.cfg.Keys.HasOneOrder(kb)
+		// A rival in an earlier process may have filled the slot of a client's producer id; see mayHoldStranger.
+		hasStranger := kb.Rule.KeepsOnlyConflicts() && !kb.Identity.Exact && v.Claim.Borrowed() && j.foundFull
+		return hasStranger || !j.cfg.Keys.HasOneContent(kb), !j.cfg.Keys.HasOneOrder(kb)
 	}
 	// Asking the store takes a round trip. Dead letters need that anyway.
-	return (j.deadLetters.ownsSlot || j.mayHaveBeenFull()) && j.rivals()(kb.Records[v.Write[0]].Key), false
+	return (j.deadLetters.ownsSlot || kb.Rule.KeepsOnlyConflicts() || j.mayHaveBeenFull()) && j.rivals()(kb.Records[v.Write[0]].Key), false
 }
 
 // mayHaveBeenFull reports whether the last write may have met a full slot. Kafka shows that by a log append time, which some

@@ -17,33 +17,37 @@ import (
 
 var errPolicyUnknown = errors.New("the broker does not tell whether the topic is compacted")
 
-// policyOf reports whether the topic of batch i is compacted. isKnown is false if the broker refuses to say. It asks once for
-// each topic. After a refusal, it asks again only for a rule that needs the answer.
+// policyOf reports whether the topic of batch i is compacted. isKnown is false if the broker refuses to say. After a refusal,
+// it asks again only for a batch that needs the answer.
 func (s *Step) policyOf(i int, kb *idtable.Batch) (isCompacted, isKnown bool, err error) {
-	isCompacted, err = s.cfg.Keys.IsCompacted(kb.TopicID, func() (bool, error) {
+	isCompacted, err = s.cfg.Keys.IsCompacted(kb, func() (bool, error) {
 		_, wasRefused := s.cfg.unknownPolicies.Load(kb.TopicID)
-		if wasRefused && (!needsPolicy(kb) || s.policyRefused[kb.TopicID]) {
+		if wasRefused && (!s.needsPolicy(kb) || s.policyRefused[kb.TopicID]) {
 			return false, errPolicyUnknown
 		}
 		return s.askPolicy(s.client.Ctx, s.ask.ViewLog(i), kb)
 	})
-	if err == errPolicyUnknown {
-		return false, false, nil
+	switch {
+	case err != errPolicyUnknown:
+		return isCompacted, err == nil, err
+	case s.needsPolicy(kb) && !s.login.IsPassthrough():
+		s.client.Notice(notices.Notice{Kind: notice.WritesNeedPolicy, Topic: kb.Topic})
+		return false, false, err
 	}
-	return isCompacted, err == nil, err
+	return false, false, nil
 }
 
 // askPolicy asks the broker whether a batch's topic is compacted.
 func (s *Step) askPolicy(ctx context.Context, log *kafkalog.Reader, kb *idtable.Batch) (bool, error) {
-	isCompacted, isKnown, err := log.Compacts(ctx)
+	policy, err := log.Policy(ctx)
 	switch {
-	case isKnown:
+	case policy.IsKnown():
 		s.cfg.unknownPolicies.Delete(kb.TopicID)
-		return isCompacted, nil
+		return policy == kafkalog.PolicyCompact, nil
 	case err != nil && !upstream.IsFinal(err):
 		return false, err
 	}
-	s.cfg.unknownPolicies.Store(kb.TopicID, nil)
+	s.cfg.unknownPolicies.Store(kb.TopicID, policy)
 	return false, errPolicyUnknown
 }
 
@@ -51,20 +55,26 @@ func (s *Step) askPolicy(ctx context.Context, log *kafkalog.Reader, kb *idtable.
 // client's retry then comes to checkPolicy.
 func (j *job) policyAgain(ctx context.Context, kb *idtable.Batch) (isCompacted bool, err error) {
 	log := (&kafkalog.ClientConn{Ask: j.w.Ask}).Reader(kb.Topic, kb.Producer.Partition)
-	isCompacted, err = j.cfg.Keys.IsCompacted(kb.TopicID, func() (bool, error) { return j.askPolicy(ctx, log, kb) })
+	isCompacted, err = j.cfg.Keys.IsCompacted(kb, func() (bool, error) { return j.askPolicy(ctx, log, kb) })
 	switch {
 	case isCompacted && kb.Identity.SkipsCompacted():
 		return true, ask.ErrNoTopic
-	case err == errPolicyUnknown && !needsPolicy(kb):
+	case err == errPolicyUnknown && !j.needsPolicy(kb):
 		return false, nil
 	}
 	return isCompacted, err
 }
 
-// needsPolicy reports whether a batch's rule may be used only on a topic that is known not to be compacted. That is a rule
-// by record key. A rule by content is enforced as the user has asked.
-func needsPolicy(kb *idtable.Batch) bool {
-	return kb.Identity.SkipsCompacted() && kb.Rule.By != records.ByContent
+// needsPolicy reports whether a batch's rule can't be applied, after the broker has refused to tell its topic's policy.
+//
+// A rule by record key would skip every update of a compacted topic, so it always needs the answer. Another rule could leave an
+// old value last. An error is better than that, if one more right for Oncegate's user ends it. But with acks=0, an error is a loss.
+func (s *Step) needsPolicy(kb *idtable.Batch) bool {
+	if kb.Identity.SkipsCompacted() && kb.Rule.By != records.ByContent {
+		return true
+	}
+	refusal, _ := s.cfg.unknownPolicies.Load(kb.TopicID)
+	return refusal == kafkalog.PolicyDenied && kb.Rule != withoutIDs && kb.Rule.NeedsPolicy() && !s.login.IsPassthrough() && !kb.Acks0
 }
 
 // checkPolicy reports whether the rule of batch i suits its topic's cleanup.policy. If not, it gives a notice.
@@ -81,25 +91,23 @@ func (s *Step) checkPolicy(i int, kb *idtable.Batch) (suitsTopic bool, err error
 		return false, nil
 	case isKnown:
 		return true, nil
-	case !needsPolicy(kb):
+	case !s.needsPolicy(kb):
 		s.client.Notice(notices.Notice{Kind: notice.ContentPolicyUnknown, Topic: kb.Topic})
 		return true, nil
-	case s.login.IsPassthrough(): // the client could write without Oncegate, so it must not get errors now
-		if s.policyRefused == nil || len(s.policyRefused) >= ask.MaxConfirmed {
-			s.policyRefused = make(map[[16]byte]bool)
-		}
-		s.policyRefused[kb.TopicID] = true
-		s.report.skipRule(&s.view.Partitions[i], notice.RuleNeedsPolicy)
-		return false, nil
 	}
-	s.client.Notice(notices.Notice{Kind: notice.WritesNeedPolicy, Topic: kb.Topic})
-	return false, errPolicyUnknown
+	// The client logs in itself. It could write without Oncegate, so it must not get errors now.
+	if s.policyRefused == nil || len(s.policyRefused) >= ask.MaxConfirmed {
+		s.policyRefused = make(map[[16]byte]bool)
+	}
+	s.policyRefused[kb.TopicID] = true
+	s.report.skipRule(&s.view.Partitions[i], notice.RuleNeedsPolicy)
+	return false, nil
 }
 
 // noticeUnknownPolicy gives a notice if Oncegate does not know whether a batch's topic is compacted, unless checkPolicy has
 // given one. It is called when repeats are skipped.
 func (rep *reporter) noticeUnknownPolicy(kb *idtable.Batch) {
-	if _, isUnknown := rep.cfg.unknownPolicies.Load(kb.TopicID); isUnknown && !kb.Identity.SkipsCompacted() {
+	if _, isUnknown := rep.cfg.unknownPolicies.Load(kb.TopicID); isUnknown && kb.Rule.NeedsPolicy() && !kb.Identity.SkipsCompacted() {
 		rep.client.Notice(notices.Notice{Kind: notice.PolicyUnknown, Topic: kb.Topic})
 	}
 }

@@ -108,7 +108,7 @@ func (s *Step) lastBatches(ctx context.Context, r *kafkalog.Reader, kb *idtable.
 	for _, raw := range batches {
 		h, _ := wire.PeekBatch(raw)
 		b := keys.Logged{Epoch: h.ProducerEpoch, Next: sequence.Next(h.LastSequence()), Offset: h.BaseOffset}
-		got, err := s.cfg.Keys.ReadStored(ctx, raw, kb.Rule, &kb.Identity, func() {})
+		got, err := s.cfg.Keys.ReadStored(ctx, raw, &kb.Identity, func() {})
 		if errors.Is(err, idtable.ErrNoSchema) {
 			return nil, err
 		}

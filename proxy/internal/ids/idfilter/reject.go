@@ -1,6 +1,7 @@
 package idfilter
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -25,7 +26,7 @@ import (
 // rejectMissing rejects a batch if one of its records has no id, and reports whether it did. A tombstone needs no
 // id.
 func (s *Step) rejectMissing(b *step.Batch, kb *idtable.Batch, lacking []records.Lacking) bool {
-	lacking = slices.DeleteFunc(slices.Clone(lacking), func(l records.Lacking) bool { return l.Tombstone })
+	lacking = slices.DeleteFunc(slices.Clone(lacking), func(l records.Lacking) bool { return l.Tombstone || !l.Why.IsRejected() })
 	if len(lacking) == 0 {
 		return false
 	}
@@ -36,16 +37,12 @@ func (s *Step) rejectMissing(b *step.Batch, kb *idtable.Batch, lacking []records
 	return true
 }
 
-// rejectConflicts rejects the parts that have the conflicts which the verdict lists, and gives the others back.
+// rejectConflicts rejects the parts that have some conflicts, and gives the others back. cause ends the message for the client.
 //
 // A part may conflict only with an earlier one, which may be refused itself. So it waits for that one's result.
-func (j *job) rejectConflicts() {
+func (j *job) rejectConflicts(conflicts []int, cause string) {
 	k, kb := j.cfg.Keys, j.kb
-	conflicts := kb.Verdict.Refusal.Records
-	why := "its id is known with another record key or value (conflict=reject)"
-	if kb.Rule.Compare != "" {
-		why = "its id is known with another " + kb.Rule.Compare + " (conflict=reject)"
-	}
+	why := "its id is known with another " + cmp.Or(kb.Rule.Compare, "record key or value") + cause
 	isAny := j.blame(func(sh share) *wire.PartitionResponse {
 		from, _ := slices.BinarySearch(conflicts, sh.first)
 		to, _ := slices.BinarySearch(conflicts, sh.end)

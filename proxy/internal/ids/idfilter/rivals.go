@@ -65,7 +65,7 @@ func (j *job) writeRivalLetters() error {
 	if j.deadLetters.awaitsReadBack {
 		return j.writeDueLetters()
 	}
-	if !j.deadLetters.ownsSlot || len(kb.Verdict.Claim.Records()) == 0 {
+	if !j.deadLetters.ownsSlot || kb.Rule.KeepsOnlyConflicts() || len(kb.Verdict.Claim.Records()) == 0 {
 		return nil
 	}
 	hasRival, ending := j.rivals(), j.ending()

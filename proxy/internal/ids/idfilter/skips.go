@@ -44,7 +44,7 @@ func (rep *reporter) checkSkipped(kb *idtable.Batch, written []bool) {
 	if kb.Verdict.Changed > 0 {
 		rep.sample(&kb.Origin, kb.Raw, skipped, true)
 	}
-	if hasUncompared {
+	if hasUncompared && !kb.Rule.KeepsConflicts { // otherwise they are open conflicts
 		rep.client.Notice(notices.Notice{Kind: notice.RepeatUncompared, Topic: kb.Topic})
 	}
 	counters := slices.DeleteFunc(slices.Clone(kb.RetryCounters), func(c records.Counter) bool { return written[c.Record] })
@@ -57,7 +57,7 @@ func (rep *reporter) checkSkipped(kb *idtable.Batch, written []bool) {
 	}
 }
 
-// isUncompared reports whether a record's rule has compare= or conflict=reject, and its original has no digest of the same parts.
+// isUncompared reports whether a record's rule compares exactly, and its original has no digest of the same parts.
 func isUncompared(r *keys.Record, original keys.Place) bool {
 	return r.Fine != keys.Fine{} && compared.CoverageOf(r.Sum, r.Fine) != compared.CoverageOf(original.Sum, original.Fine)
 }

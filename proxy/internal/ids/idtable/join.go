@@ -56,6 +56,9 @@ func (kb *Batch) follows(last *Batch) bool {
 	if kb.Rule != last.Rule || kb.TopicID != last.TopicID || kb.Producer != last.Producer || kb.IsUnreadable || last.IsUnreadable {
 		return false
 	}
+	if kb.Compacted != last.Compacted || kb.ValuesAreOld != last.ValuesAreOld { // the topic has just become compacted
+		return false
+	}
 	return kb.Producer.ID < 0 || kb.Epoch == last.Epoch && last.BaseSequence >= 0 && kb.BaseSequence == sequence.Next(last.LastSequence)
 }
 

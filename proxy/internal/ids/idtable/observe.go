@@ -50,7 +50,7 @@ func (k *Keys) CountOtherValues(kb *Batch) (n int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.values == nil {
-		k.values = keys.NewWindow(maxValues, time.Now().UnixMilli())
+		k.values = keys.NewWindow(maxValues)
 	}
 	for _, i := range kb.Verdict.Write {
 		r := kb.ValueDigests[i]

@@ -32,13 +32,13 @@ type Reading struct {
 // Read returns the ids of a client's batch. If it has to wait for the Schema Registry, it calls
 // beforeWait first. Its error is ErrUnreadable or ErrNoSchema. The caller must release the result's
 // Batch; see records.Open.
-func (k *Keys) Read(ctx context.Context, raw []byte, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
-	return read(ctx, raw, false, rule, id, beforeWait)
+func (k *Keys) Read(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
+	return read(ctx, raw, false, id, beforeWait)
 }
 
 // ReadStored returns the ids of a batch from the log. It is like Read, but the result has no Batch.
-func (k *Keys) ReadStored(ctx context.Context, raw []byte, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
-	got, err := read(ctx, raw, true, rule, id, beforeWait)
+func (k *Keys) ReadStored(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
+	got, err := read(ctx, raw, true, id, beforeWait)
 	got.Batch.Release()
 	got.Batch = nil
 	return got, err
@@ -52,16 +52,16 @@ var NoWait = func() context.Context {
 	return ctx
 }()
 
-func read(ctx context.Context, raw []byte, stored bool, rule *Rule, id *records.Identity, beforeWait func()) (Reading, error) {
-	got, err := readOnce(NoWait, raw, stored, rule, id)
+func read(ctx context.Context, raw []byte, stored bool, id *records.Identity, beforeWait func()) (Reading, error) {
+	got, err := readOnce(NoWait, raw, stored, id)
 	if !errors.Is(err, context.Canceled) {
 		return got, err
 	}
 	beforeWait()
-	return readOnce(ctx, raw, stored, rule, id)
+	return readOnce(ctx, raw, stored, id)
 }
 
-func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *records.Identity) (got Reading, err error) {
+func readOnce(ctx context.Context, raw []byte, stored bool, id *records.Identity) (got Reading, err error) {
 	got.Whole = true
 	if stored {
 		got.Batch, got.Whole, err = records.OpenStored(raw)
@@ -72,7 +72,6 @@ func readOnce(ctx context.Context, raw []byte, stored bool, rule *Rule, id *reco
 		return Reading{}, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	by := *id
-	by.Exact = rule.RejectConflicts
 	by.Sequences = id.Sequences && got.Whole // otherwise a record's index no longer gives its sequence
 	got.Keyed, err = got.Batch.ReadKeys(ctx, &by)
 	if err != nil {

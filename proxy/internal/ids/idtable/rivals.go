@@ -13,7 +13,7 @@ import (
 
 // A rival is a batch that writes into another batch's slot, because it has some of the same ids. The rival may reach
 // the broker first. The broker then acknowledges the owner's batch, too, without comparing the two. So the owner
-// can't tell from its success whose records are stored. Only rules with dead-letter= need to know.
+// can't tell from its success whose records are stored. Only rules with dead letters need to know.
 
 // rivals knows the rivals for each claim in memory. The zero value is empty.
 type rivals struct {

@@ -2,25 +2,7 @@ package idtable
 
 import "github.com/oncegate/oncegate/proxy/internal/produce/topics"
 
-// This file remembers what the brokers have said about topics and partitions, so that no connection asks again.
-
-// IsCompacted reports whether the topic with this id is compacted. It calls ask until that has succeeded once.
-func (k *Keys) IsCompacted(topicID [16]byte, ask func() (bool, error)) (bool, error) {
-	k.mu.Lock()
-	compacted, known := k.compacted[topicID]
-	k.mu.Unlock()
-	if known {
-		return compacted, nil
-	}
-	compacted, err := ask()
-	if err != nil {
-		return false, err
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.compacted[topicID] = compacted
-	return compacted, nil
-}
+// This file remembers what the brokers have said about partitions, so that no connection asks again.
 
 // logEnds has a lower bound for the end of each partition's log. The search for a slot begins there. An old bound
 // is forgotten, since others may have written more after it than a search reads.

@@ -46,19 +46,6 @@ func (w *Writer) Sharing(partitions []topics.Partition, always bool, now, pause 
 	return slices.Compact(links)
 }
 
-// Beside is like Sharing, for one partition, which has a pause of its own. Only package proxy/writers needs it.
-func (w *Writer) Beside(to topics.Partition, always bool, now, pause int64) []dedup.Link {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	at := w.writes[to]
-	if len(at.others) == 0 || !always && now-at.listedAt < w.stretch(pause) {
-		return nil
-	}
-	at.listedAt = now
-	w.writes[to] = at
-	return w.suspects(&at)
-}
-
 // stretch makes a pause longer for a crowd, so that the checks take the same share of the time.
 func (w *Writer) stretch(pause int64) int64 {
 	return pause * int64(1+len(w.backlogs)/crowd)

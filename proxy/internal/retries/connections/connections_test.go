@@ -65,19 +65,3 @@ func TestRequestsOfACrowd(t *testing.T) {
 		t.Error("the others are closed, and the last one is not alone")
 	}
 }
-
-func TestBesideHasAPauseForEachPartition(t *testing.T) {
-	const pause = 10
-	var table Table
-	w := table.Joins("a")
-	for _, at := range []topics.Partition{{Index: 0}, {Index: 1}} {
-		w.Begins(1, at, func(dedup.Link) bool { return true })
-		w.Begins(2, at, func(dedup.Link) bool { return true })
-		if got := w.Beside(at, false, pause, pause); len(got) != 2 {
-			t.Errorf("partition %d: %v", at.Index, got)
-		}
-		if got := w.Beside(at, false, pause+1, pause); got != nil {
-			t.Errorf("partition %d, in its pause: %v", at.Index, got)
-		}
-	}
-}

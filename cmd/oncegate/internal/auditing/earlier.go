@@ -1,0 +1,40 @@
+package auditing
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/skipped/inbox"
+)
+
+// checkEarlierConflicts returns an error if conflicts are open from the time before the rule got dead-letter=. They are in
+// Oncegate's own topic, and a run reads only one dead-letter topic. So its result would be a false all-clear.
+func (t *target) checkEarlierConflicts(ctx context.Context, client *kgo.Client, rule *inbox.Rule) error {
+	if !t.compares() || !t.rule.KeepsConflictsOpen() || t.hasOnlyConflicts() || t.deadLetter != t.rule.DeadLetter {
+		return nil
+	}
+	own := match.OwnLetters(t.topic)
+	letters, err := audit.OpenTopic(ctx, client, own, audit.Selection{})
+	// Kafka denies a missing topic, too, and a rule with dead-letter= needs no right to this one.
+	if errors.Is(err, audit.ErrNoTopic) || kafkaerr.Is(err, sarama.ErrTopicAuthorizationFailed) {
+		return nil
+	}
+	var box *inbox.Box
+	if err == nil {
+		box, err = inbox.Read(ctx, rule, letters)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("the earlier conflicts in %s were not read: %w", own, err)
+	case box.Tally().Open > 0:
+		return fmt.Errorf("this result lacks the open conflicts from before the rule had dead-letter=: run the command again with --dead-letter %s", own)
+	}
+	return nil
+}

@@ -1,0 +1,140 @@
+package cli
+
+import (
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/test/kit/wait"
+)
+
+// Another Oncegate has skipped the conflicts, before this one has started. The test runs alone, since each start of serve
+// makes the whole process ignore SIGHUP.
+func TestThreeWordsKeepAConflictOpen(t *testing.T) {
+	const rule = "pay* json:id enforce"
+	broker := clitest.Broker(t, "payments", "payouts", "other")
+	job := clitest.Producer(t, clitest.GateBefore(t, broker, "IDEMPOTENCY_KEYS="+rule))
+	tools := func() {
+		clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS="+rule, "IDEMPOTENCY_KEYS_FILE=")
+	}
+	first := clitest.Payment("a", "1", 5, 0)
+	for _, topic := range []string{"payments", "payouts"} {
+		clitest.Produce(t, job, topic, first)
+		clitest.Produce(t, job, topic, first)
+	}
+	tools()
+	clitest.Expect(t, "find --topic payments --id a", 0, "a: 1 stored, 0 kept as a conflict\n", "a skipped repeat does not show", "!0 skipped")
+	clitest.Expect(t, "restore --topic payments --conflicts", 0, "Nothing to put back")
+	clitest.Expect(t, "restore --topic payments --by json:account --dry-run", 2, "has only conflicts")
+
+	for _, topic := range []string{"payments", "payouts"} {
+		clitest.Produce(t, job, topic, clitest.Payment("a", "1", 6, 0))
+	}
+	file := clitest.FileWith(t, rule)
+	pod := startWatchedBefore(t, broker, "IDEMPOTENCY_KEYS_FILE="+file)
+	for _, options := range []string{"", " conflict=reject", " dead-letter=other"} { // no option but conflict=drop ends the alarm
+		rewrite(t, file, rule+options)
+		pod.hangUp()
+		wait.Until(t, "two are open with the options"+options, func() bool {
+			state := pod.state()
+			letters := state.Rules[0].DeadLetters
+			hasOptions := (state.Rules[0].Conflict == "reject") == strings.Contains(options, "reject")
+			return hasOptions && letters != nil && letters.OpenConflicts != nil && *letters.OpenConflicts == 2 &&
+				len(letters.Restore) == 2 && state.Verdict.Level == notice.MayBeLost
+		})
+	}
+
+	clitest.Set(t, "IDEMPOTENCY_KEYS="+rule+" dead-letter=other", "IDEMPOTENCY_KEYS_FILE=")
+	const hint = "again with --dead-letter oncegate-skipped.payments"
+	clitest.Expect(t, "find --topic payments --id a", 2, hint)
+	clitest.Expect(t, "restore --topic payments --conflicts --dry-run", 2, hint)
+	clitest.Expect(t, "find --topic payments --id a --dead-letter oncegate-skipped.payments", 0, "1 missing")
+
+	tools()
+	clitest.Expect(t, "check kafka --strict", 1, "open conflicts of pay*: 1", "restore --topic payouts --conflicts --dry-run")
+	clitest.Expect(t, "find --topic payments --id a", 0, "a: 1 stored, 1 kept as a conflict, 1 missing\n")
+	clitest.Expect(t, "restore --topic payments --conflicts", 0, "put back into payments: 1\n", "open conflicts of payments: 0")
+	clitest.Expect(t, "restore --topic payouts --letter 0/0 --dismiss", 0, "open conflicts of payouts: 0")
+	clitest.Expect(t, "check kafka --strict", 0, "Ready")
+	clitest.ExpectRecords(t, broker, "payments", 2)
+}
+
+// refusingCreations returns a broker that refuses to create topics while refuses is set.
+func refusingCreations(t *testing.T) (addr string, refuses *atomic.Bool) {
+	broker, refuses := fake.Start(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "orders")), new(atomic.Bool)
+	refuses.Store(true)
+	broker.ControlKey(int16(kmsg.CreateTopics), func(raw kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		resp := raw.ResponseKind().(*kmsg.CreateTopicsResponse)
+		for _, topic := range raw.(*kmsg.CreateTopicsRequest).Topics {
+			resp.Topics = append(resp.Topics, kmsg.CreateTopicsResponseTopic{Topic: topic.Topic, ErrorCode: wire.TopicAuthorizationFailed})
+		}
+		return resp, nil, refuses.Load()
+	})
+	return broker.ListenAddrs()[0], refuses
+}
+
+func awaitStall(t *testing.T) {
+	t.Helper()
+	wait.Until(t, "the startup probe names the topic", func() bool {
+		var answer strings.Builder
+		if clitest.Run(t, []string{"check", "--startup"}, io.Discard, &answer) == 0 {
+			t.Fatal("the startup probe has succeeded")
+		}
+		return strings.Contains(answer.String(), "may not create the topic oncegate-skipped.orders")
+	})
+}
+
+func TestUsersLearnEarlyThatConflictsCantBeKept(t *testing.T) {
+	t.Parallel()
+	broker, _ := refusingCreations(t)
+	for rule, stalls := range map[string]bool{
+		"ord* json:id enforce":                   true,
+		"orders json:id enforce compare=json:a":  true,
+		"orders json:id enforce conflict=reject": false,
+		"orders json:id enforce conflict=drop":   false,
+		"orders json:id+content enforce":         false,
+		"orders json:id observe":                 false,
+	} {
+		settings := []string{"UPSTREAM_BROKERS=" + broker, "IDEMPOTENCY_KEYS=" + rule}
+		clitest.SetWithPorts(t, settings...)
+		if r := checkJSON(t); r.Ready == stalls || strings.Contains(r.String(), "--topic oncegate-skipped.orders --operation Create") != stalls {
+			t.Errorf("%s:\n%s", rule, &r)
+		}
+		whileRunning(t, func() {
+			if !stalls {
+				awaitStartup(t, "")
+				return
+			}
+			awaitStall(t)
+			wait.Until(t, "nothing else is blocked", func() bool { return probe(t, "check") == 0 })
+		}, settings...)
+	}
+}
+
+func TestARolloutGoesOnOnceConflictsCanBeKept_Slow(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	broker, refuses := refusingCreations(t)
+	whileRunning(t, func() {
+		awaitStall(t)
+		refuses.Store(false)
+		awaitStartup(t, "")
+	}, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS=orders json:id enforce")
+}
+
+func TestClientsThatLogInThemselvesAreToldOfRefusals(t *testing.T) {
+	t.Parallel()
+	broker, _ := clitest.Cluster(t, kfake.EnableSASL())
+	pod := startWatchedBefore(t, broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS=orders json:id enforce")
+	awaitStartup(t, "")
+	wait.Until(t, "it says so", func() bool { return strings.Contains(pod.notices(), notice.ConflictsCannotBeKept.Text) })
+}
