@@ -1,6 +1,10 @@
 package keys
 
-import "slices"
+import (
+	"iter"
+	"maps"
+	"slices"
+)
 
 // Terms are the settings of a rule that a Memory needs.
 type Terms struct {
@@ -34,6 +38,16 @@ func (s *Share) Whole() int64 { return max(s.since, s.forgot) }
 
 // AddedSince records that all ids were added which were stored since a time. Earlier ones may be missing.
 func (s *Share) AddedSince(at int64) { s.since = at }
+
+// NoteClock reports whether the share has forgotten ids too early, since the clock was ahead, and is now set back. From then on,
+// it counts as begun now. A step of a fiftieth of the window is no news.
+func (s *Share) NoteClock(now int64) (hasLost bool) {
+	if s.dropped > 0 || s.forgot <= now-s.Window+s.Window/50 {
+		return false
+	}
+	s.since, s.forgot = now, 0
+	return true
+}
 
 // Topic is a topic whose ids are in a Memory.
 type Topic struct {
@@ -135,6 +149,9 @@ func (m *Memory) topic(id [16]byte) *Topic {
 
 // Topic returns the topic with a topic id, or nil if the memory does not know it.
 func (m *Memory) Topic(id [16]byte) *Topic { return m.topics[id] }
+
+// TopicIDs returns the ids of all topics that the memory knows, in any order.
+func (m *Memory) TopicIDs() iter.Seq[[16]byte] { return maps.Keys(m.topics) }
 
 // Window returns how long the topic's ids are remembered.
 func (t *Topic) Window() int64 { return t.share.Window }

@@ -135,7 +135,9 @@ func TestATopicInDoubtIsNotRead(t *testing.T) {
 
 func TestAPartitionIsHalfReadUntilItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pod := newFleet(1, 30, time.Second).startPod(t)
+		f := newFleet(1, 30, time.Second)
+		f.forwards = true
+		pod := f.startPod(t)
 		write(pod, only)
 		during := pod.IsHalfRead(idOfName(only), 0)
 		time.Sleep(time.Minute)

@@ -27,14 +27,6 @@ var (
 		Logged: AsError,
 		Help:   JournalNotWritten.Help,
 	})
-	RebuiltIDsNotWritten = aboutState.declare(Kind{
-		Text:   "the ids can't be written to STATE_DIR now; if Oncegate restarts before that works, it reads them from their topics again",
-		Remedy: stateDirRemedy,
-		Level:  Info,
-		Ends:   QuietHour,
-		Logged: AsError,
-		Help:   JournalNotWritten.Help,
-	})
 	StateDirTooSmall = aboutState.declare(Kind{
 		Text:  "STATE_DIR is too small for all that can be in flight; give it more room, or lower MEMORY_BUDGET_BYTES",
 		Level: Info,

@@ -85,14 +85,10 @@ func TestOldKeysOfEachRule(t *testing.T) {
 	t.Parallel()
 	dir, ago := t.TempDir(), time.Now().UnixMilli()-24*hour
 	n := openRuled(t, dir, 100, 100)
-	n.stored.SetTime(ago)
+	n.stored.Shares()[0].AddedSince(ago - 500*hour)
 	for i, name := range []string{"", "quiet", "busy", "", ""} {
 		n.stored.Meet([16]byte{byte(i)}, name, hour)
-		n.stored.Add([16]byte{byte(i)}, keys.Key{1, uint64(i)}, keys.Place{})
-	}
-	n.stored.Shares()[0].AddedSince(ago - 500*hour)
-	if err := n.log.Refill(); err != nil {
-		t.Fatal(err)
+		n.log.Learnt([16]byte{byte(i)}, []keys.Stored{{Key: keys.Key{1, uint64(i)}, At: ago}})
 	}
 	n = openRuled(t, copyOf(t, dir), 100, 200)
 	n.stored.Meet([16]byte{3}, "quiet", hour)

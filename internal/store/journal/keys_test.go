@@ -53,16 +53,6 @@ func (n *noted) store(offset int64, values ...uint64) {
 	n.log.Settled(v.Claim)
 }
 
-// refill adds keys that were read from a topic, and notes them.
-func (n *noted) refill(since int64, all []keys.Stored) error {
-	for _, s := range all {
-		n.stored.SetTime(s.At)
-		n.stored.Add([16]byte{1}, s.Key, s.Place)
-	}
-	n.stored.AddedSince(since)
-	return n.log.Refill()
-}
-
 func copyOf(t *testing.T, dir string) string {
 	t.Helper()
 	to := t.TempDir()
@@ -161,48 +151,25 @@ func TestManyPendingKeys(t *testing.T) {
 	}
 }
 
-// The first file begins with keys that were read from a topic. They are read again like others.
-func TestRefilledKeys(t *testing.T) {
+// Keys that were read from a topic are restored like others.
+func TestLearntKeys(t *testing.T) {
 	dir := t.TempDir()
 	n := openKeys(t, dir, 5000)
-	if !n.log.Empty() {
-		t.Fatal("a new directory is not empty")
-	}
 	var all []keys.Stored
 	since := time.Now().Add(-time.Hour).UnixMilli()
 	for i := range int64(3000) {
-		all = append(all, keys.Stored{Key: keys.Key{uint64(i), 1}, Place: keys.Place{Partition: int32(i / 7), Offset: i}, At: since + i*10})
+		all = append(all, keys.Stored{Key: keys.Key{uint64(i), 1}, Place: keys.Place{Partition: 7, Offset: i}, At: since + i*10})
 	}
-	if err := n.refill(since, all); err != nil {
-		t.Fatal(err)
-	}
+	n.stored.AddedSince(since)
+	n.log.Learnt([16]byte{1}, all)
 	n = openKeys(t, copyOf(t, dir), 5000)
-	if n.log.Empty() || n.stored.Len() != len(all) || n.stored.Whole() != since {
+	if n.stored.Len() != len(all) || n.stored.Whole() != since {
 		t.Errorf("%d keys, whole since %d, want %d", n.stored.Len(), n.stored.Whole(), since)
 	}
 	for _, s := range all {
 		if at, ok := n.stored.Find(s.Key); !ok || at != s.Place {
 			t.Fatalf("%v is at %v, %v", s, at, ok)
 		}
-	}
-}
-
-// The keys were read back, but can't be written at first. They are in the next file that can be.
-func TestRefillIsWrittenLater(t *testing.T) {
-	dir := t.TempDir()
-	n := openKeys(t, dir, 5000)
-	since := time.Now().Add(-time.Hour).UnixMilli()
-	inTheWay := fileName(dir, 1) + ".new"
-	if err := os.Mkdir(inTheWay, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.refill(since, []keys.Stored{{Key: keys.Key{1, 1}, At: since + 10}, {Key: keys.Key{2, 1}, At: since + 20}}); err == nil {
-		t.Fatal("no error")
-	}
-	os.Remove(inTheWay)
-	n.log.Claimed(&keys.Claim{Slot: keys.Slot{ProducerID: 7}})
-	if again := openKeys(t, copyOf(t, dir), 5000); again.stored.Len() != 2 {
-		t.Errorf("%d keys are known after a restart, want 2", again.stored.Len())
 	}
 }
 

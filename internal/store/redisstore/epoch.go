@@ -7,6 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/recent"
 )
 
@@ -17,11 +18,18 @@ import (
 // epoch counts the possible losses.
 type epoch struct {
 	number    atomic.Uint64
-	heartbeat atomic.Int64 // the last one that a single server has confirmed
+	losses    atomic.Uint64 // see refill.Epoch
+	heartbeat atomic.Int64  // the last one that a single server has confirmed
 
 	mu      sync.Mutex
 	masters recent.Map[string, bool] // by incarnationOf
 	missed  int64                    // the last heartbeat that was found missing
+}
+
+// noteLoss begins an epoch for another reason than an outage. Whoever sees the new number sees the loss, too.
+func (e *epoch) noteLoss() {
+	e.losses.Add(1)
+	e.number.Add(1)
 }
 
 // meet is called for each master that answers.
@@ -30,7 +38,7 @@ func (e *epoch) meet(incarnation string) {
 	defer e.mu.Unlock()
 	e.masters.Min = 1024
 	if !e.masters.Has(incarnation) {
-		e.number.Add(1)
+		e.noteLoss()
 	}
 	e.masters.Put(incarnation, true)
 }
@@ -41,16 +49,16 @@ func (e *epoch) miss(heartbeat int64) {
 	defer e.mu.Unlock()
 	if heartbeat > e.missed {
 		e.missed = heartbeat
-		e.number.Add(1)
+		e.noteLoss()
 	}
 }
 
 // EpochOf returns the store's epoch, and whether the store can be used.
 //
 //go:noinline
-func EpochOf(store *Store) (epoch uint64, isUp bool) {
+func EpochOf(store *Store) (epoch refill.Epoch, isUp bool) {
 	s := store.hidden.(*backend)
-	return s.epoch.number.Load(), s.down.Load() == nil
+	return refill.Epoch{Number: s.epoch.number.Load(), Losses: s.epoch.losses.Load()}, s.down.Load() == nil
 }
 
 // watchEpoch is for a pipeline whose answers count only in the current epoch. A server can be emptied without a break of any

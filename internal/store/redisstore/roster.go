@@ -18,8 +18,8 @@ import (
 // before it writes, so a failover never keeps its entries without that.
 //
 // The value is a list of "NAME=NUMBER", separated by spaces. A number only grows, so writers need no order, and several masters'
-// rosters can be joined. The names are "life", for how long times are kept; "back"; and "DIGESTS/WINDOW/REGISTRY/OBSERVES/TIME" for
-// each time of a refill.Member. All are in milliseconds.
+// rosters can be joined. The names are "life", for how long times are kept; "back" and "twice", for the refill.Findings; and
+// "DIGESTS/WINDOW/REGISTRY/OBSERVES/TIME" for each time of a refill.Member. All are in milliseconds.
 //
 // Earlier releases ignore it. Another layout gets another name.
 
@@ -39,6 +39,7 @@ return value`
 const (
 	partyFormat = "%x/%d/%x/%t/%s"
 	wentBack    = "back"
+	duplicate   = "twice"
 )
 
 var timeNames = []string{"since", "until", "wrote", "left", "passed"}
@@ -61,8 +62,11 @@ func parseRoster(values ...string) (r refill.Roster) {
 	for item := range strings.FieldsSeq(strings.Join(values, " ")) {
 		name, number, _ := strings.Cut(item, "=")
 		at, _ := strconv.ParseInt(number, 10, 64)
-		if name == wentBack {
+		switch name {
+		case wentBack:
 			r.WentBackAt = max(r.WentBackAt, at)
+		case duplicate:
+			r.DuplicateAt = max(r.DuplicateAt, at)
 		}
 		var p refill.Party
 		_, err := fmt.Sscanf(name, partyFormat, &p.Digests, &p.Window, &p.Registry, &p.Observes, &name)
@@ -148,8 +152,8 @@ func (all *seenRosters) put(name string, r refill.Roster) {
 	all.byName.Put(name, r)
 }
 
-func (x *index) NoteWentBack(ctx context.Context, at int64) error {
-	_, err := x.roster(ctx, fmt.Sprint(wentBack, "=", at))
+func (x *index) Tell(ctx context.Context, f refill.Findings) error {
+	_, err := x.roster(ctx, fmt.Sprintf("%s=%d %s=%d", wentBack, f.WentBackAt, duplicate, f.DuplicateAt)) // it ignores a 0
 	return err
 }
 
@@ -163,10 +167,6 @@ func (x *index) checkedWindow(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	var since, window int64
-	var identity uint64
-	if _, err := fmt.Sscan(values[0], &since, &identity, &window); err != nil {
-		return 0, nil
-	}
-	return window, nil
+	entry, _ := parseChecked(values[0])
+	return entry.window, nil
 }

@@ -136,8 +136,6 @@ func TestKeysAreAwayWithoutAnswers(t *testing.T) {
 		tell(c, "bc")
 		c.CaughtUp()
 		Expect(t, "log end", r.Direct(t).End(0), 3)
-		Expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 2)
-		r.Logged(t, "messages with acks=0 are stored without a check of their ids")
 	}
 	t.Run("the store is down", func(t *testing.T) {
 		server := redis.Start(t)
@@ -145,6 +143,8 @@ func TestKeysAreAwayWithoutAnswers(t *testing.T) {
 		Expect(t, "first", r.Insist(t, Lettered(0, "a")).Code, 0)
 		server.Kill()
 		passes(t, r)
+		Expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 2)
+		r.Logged(t, "messages with acks=0 are stored without a check of their ids")
 	})
 	t.Run("they are being read", func(t *testing.T) {
 		before := NewRig(t)
@@ -153,7 +153,9 @@ func TestKeysAreAwayWithoutAnswers(t *testing.T) {
 			before.Broker.KeepControl()
 			return req.ResponseKind(), nil, true
 		})
-		passes(t, NewRigBefore(t, before.Broker, before.Broker.ListenAddrs(), ByHeader, func(c *proxy.Config) { c.Keys.Rebuild = true }))
+		r := podOn(t, before.Broker, ByHeader, filling)
+		passes(t, r)
+		r.Logged(t, "the ids of stored messages can't be read yet")
 	})
 }
 

@@ -24,7 +24,7 @@ func TestKeysAreReadFromTheirTopic(t *testing.T) {
 	start := func(dir string) *Rig {
 		return NewRigBefore(t, broker, broker.ListenAddrs(), ByContent, func(c *proxy.Config) {
 			c.Keys.Rebuild, c.Keys.Journal.Dir, c.Keys.Journal.Log = true, dir, zap.NewNop()
-		})
+		}, soonGivingUp)
 	}
 	now := time.Now().UnixMilli()
 	before := start(t.TempDir())
@@ -41,16 +41,14 @@ func TestKeysAreReadFromTheirTopic(t *testing.T) {
 	dir := t.TempDir()
 	r := start(dir)
 	<-asked
-	Expect(t, "while keys are read", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "a", now)))[0].Code, wire.NotEnoughReplicas)
+	Expect(t, "while keys are read", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "a", now)))[0].Code, wire.RequestTimedOut)
 	close(release)
 	for range 2 {
 		Expect(t, "again", r.Insist(t, Plain(0, "ab", now)), Answer{0, 0, 0})
 		Expect(t, "one of them, and a new one", r.Insist(t, Plain(1, "dx", now)), Answer{1, 0, 1})
 		Expect(t, "of an aborted transaction", r.Insist(t, Plain(2, "e", now)).Code, 0)
 		Expect(t, "log ends", r.Dial(t).Ends(2), []int64{2, 3})
-		if whole := r.KeyStats().Whole; whole < 50*time.Minute {
-			t.Errorf("keys are known for %v only", whole)
-		}
+		Eventually(t, "the keys of the whole window are known", func() bool { return r.KeyStats().Whole > 50*time.Minute })
 		r, dir = killed(t, broker, dir)
 	}
 }
@@ -100,9 +98,9 @@ func oneTopicIsUnread(t *testing.T, kind kmsg.Key, answer func(kmsg.Request) (km
 		return a, nil, topic == Topic && !mended.Load()
 	})
 	dir := t.TempDir()
-	r := NewRigBefore(t, broker, broker.ListenAddrs(), keysIn(dir), func(c *proxy.Config) { c.Keys.Rebuild = true })
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), keysIn(dir), filling, soonGivingUp)
 	Eventually(t, "the other topic can be used", func() bool { return send(r, another, "ab") == Answer{0, 0, 0} })
-	Expect(t, "the unread topic", send(r, Topic, "a").Code, wire.NotEnoughReplicas)
+	Expect(t, "the unread topic", send(r, Topic, "a").Code, wire.RequestTimedOut)
 	mended.Store(true)
 	Eventually(t, "the topic can be used", func() bool { return send(r, Topic, "a") == Answer{0, 0, 0} })
 	r, _ = killed(t, broker, dir)

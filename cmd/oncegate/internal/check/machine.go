@@ -155,6 +155,6 @@ func getAdmin(ctx context.Context, admin, path string, timeout time.Duration) (_
 		return nil, "", err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, 4<<20))
 	return resp, string(body), err
 }

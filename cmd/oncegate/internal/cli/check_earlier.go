@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/check"
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/ids/filling"
+	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -24,6 +25,9 @@ import (
 // the checks of Kafka and the store, which report what can't be reached.
 func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config, registry *identity.Registry, report *check.Report) {
 	isShared := usesStore(cfg)
+	if !isShared && cfg.IdempotencyKeys.Enforces() {
+		report.StoredTwice(check.TopicsStoredTwice(ctx, string(cfg.AdminAddress)))
+	}
 	// Only the Oncegate that has them can look into the ids of a STATE_DIR. Its status page does.
 	files, _ := os.ReadDir(keyConfig(cfg, zap.NewNop()).Journal.Dir)
 	if isShared && report.Store != check.Yes || !isShared && (len(files) > 0 || bool(cfg.IdempotencyRebuild)) {
@@ -37,7 +41,7 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 	cluster := upstream.NewCluster(up, upstream.NewDialer(up))
 	context.AfterFunc(ctx, func() { cluster.Run(ctx) }) // by then, Run only closes the connections
 	kafka := &filling.Kafka{Client: &client, Cluster: cluster}
-	var unread, unreadable, shortened []string
+	var unread, unreadable, shortened, doubled []string
 	for n, rule := range keyRules(cfg.IdempotencyKeys) {
 		for _, seen := range report.Rules[n].Samples {
 			if !rule.Enforced() || seen.WithID == 0 {
@@ -47,8 +51,12 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 			t.ID, _ = kafka.IDOf(ctx, t.Name) // without it, the sample fails
 			t.Window, t.IDsBy = cmp.Or(rule.Window, cfg.IdempotencyWindow).Milliseconds(), rule.Identity(t.ID)
 			t.IDsBy.Topic, t.IDsBy.Registry = t.Name, registry
-			if isShared && hasGoneBack(ctx, cfg, t) {
+			found := findingsOf(ctx, cfg, t)
+			if isRecent(found.WentBackAt) {
 				shortened = append(shortened, t.Name)
+			}
+			if isRecent(found.DuplicateAt) {
+				doubled = append(doubled, t.Name)
 			}
 			s, err := kafka.Sample(ctx, t)
 			isLeftOut := isShared && (s.IsCompacted || rule.Precaution == "on")
@@ -63,20 +71,21 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 			}
 		}
 	}
-	report.EarlierIDs(unread, "set IDEMPOTENCY_REBUILD=on to read them from the topic, or wait for one window")
+	report.EarlierIDs(unread, "remove IDEMPOTENCY_REBUILD=off to read them from the topic, or wait for one window")
 	report.EarlierIDs(unreadable, notice.IDsFromBeforeNotRead.Remedy)
 	report.WentBack(shortened)
+	report.StoredTwice(doubled)
 }
 
-// hasGoneBack reports whether an Oncegate has lately found a topic's log shorter than before.
-func hasGoneBack(ctx context.Context, cfg *config.Config, t *filling.Topic) bool {
-	shared, err := storeConfig(cfg, zap.NewNop())
-	if err != nil {
-		return false
+// findingsOf returns what the Oncegates of a shared store have found in a topic.
+func findingsOf(ctx context.Context, cfg *config.Config, t *filling.Topic) (found refill.Findings) {
+	if shared, err := storeConfig(cfg, zap.NewNop()); err == nil && usesStore(cfg) {
+		found, _ = redisstore.ProbeFindings(ctx, shared, t)
 	}
-	at, _ := redisstore.ProbeWentBack(ctx, shared, t)
-	return time.Since(time.UnixMilli(at)) < filling.LossShownFor
+	return found
 }
+
+func isRecent(at int64) bool { return time.Since(time.UnixMilli(at)) < filling.FindingsShownFor }
 
 // storeLacksAny reports whether the shared store may lack an id of a sample.
 func storeLacksAny(ctx context.Context, cfg *config.Config, s filling.Sample) bool {

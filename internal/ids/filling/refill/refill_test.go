@@ -6,69 +6,6 @@ import (
 	"github.com/oncegate/oncegate/dedup/keys"
 )
 
-func TestWhenWritesWait(t *testing.T) {
-	var g Gap
-	expect := func(what string, now int64, want bool) {
-		t.Helper()
-		if g.Holds(Terms{}, now) != want || g.Holds(Terms{Observes: true}, now) {
-			t.Errorf("%s: the gap is %+v", what, g)
-		}
-	}
-	g.Meet(1, 0)
-	expect("at first", MaxWait-1, true)
-	g.Meet(1, MaxWait)
-	expect("too long", MaxWait, false)
-	g.Meet(2, 50_000)
-	g.Close(1)
-	g.Stop(1)
-	g.Join(1, 0)
-	expect("after the news of an earlier epoch", 50_000, true)
-	g.Join(2, 50_000-MaxWait)
-	expect("another has read for too long", 50_000, false)
-	g.Meet(3, 60_000)
-	g.Stop(3)
-	expect("stopped", 60_000, false)
-	g.Meet(4, 60_000)
-	g.Close(4)
-	expect("closed", 60_000, false)
-}
-
-func TestWritesAwaitOnlyLostIDs(t *testing.T) {
-	var g Gap
-	expect := func(what string, want bool) {
-		t.Helper()
-		if g.AwaitsLost(Terms{}) != want || g.AwaitsLost(Terms{Observes: true}) || g.AwaitsLost(Terms{Forwards: true}) {
-			t.Errorf("%s: the gap is %+v", what, g)
-		}
-	}
-	changeRule := func(epoch uint64) {
-		g = g.Successor()
-		g.Meet(epoch, 0)
-	}
-	g.Meet(1, 0)
-	expect("a first reading", false)
-	g.Meet(2, 0)
-	expect("a failover during it", false)
-	g.Close(2)
-	expect("all is read", false)
-	g.Meet(3, 0)
-	expect("a loss", true)
-	g.Meet(4, 0)
-	expect("another loss", true)
-	g = g.Successor()
-	changeRule(4)
-	expect("the rule changes twice meanwhile", true)
-	g.Stop(4)
-	expect("the reading has failed", false)
-	g.Close(4)
-	changeRule(4)
-	expect("the rule changes while nothing is lost", false)
-	g.Close(4)
-	g.Meet(5, 0)
-	g.NoteResharding()
-	expect("a cluster has grown", false)
-}
-
 func TestRoom(t *testing.T) {
 	enforced, observed := Terms{}, Terms{Observes: true}
 	if !enforced.HasRoom(7000, 10_000, 5, true, 0.8) || enforced.HasRoom(7000, 10_000, 6, true, 0.8) || !enforced.HasRoom(7000, 0, 6, true, 0.8) {

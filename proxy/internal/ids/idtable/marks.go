@@ -130,13 +130,13 @@ func (m *memoryStore) saveMarks(kb *Batch, changes []replay.Change) {
 	for i := 0; i < len(all) && changes[0].Closes; i++ {
 		k.enforced.Add(kb.TopicID, all[i].Key, all[i].Place)
 	}
-	if k.usesJournal() {
+	if k.journal != nil {
 		k.journal.Added(kb.TopicID, all)
 	}
 }
 
 func (m *memoryStore) saveUnresolved(kb *Batch, ids []replay.ShortID) {
-	if !m.k.usesJournal() {
+	if m.k.journal == nil {
 		return
 	}
 	m.registerTopic(kb.TopicID, kb)

@@ -76,5 +76,5 @@ func (s *sharedStore) AddRival(*Batch) {}
 func (s *sharedStore) Rivals(ctx context.Context, owner *Batch) func(keys.Key) bool {
 	hasRival := s.server.Joined(ctx, []keys.Slot{owner.Verdict.Claim.Slot})[0]
 	epoch, _ := redisstore.EpochOf(s.server)
-	return func(keys.Key) bool { return hasRival || epoch != owner.claimedIn }
+	return func(keys.Key) bool { return hasRival || epoch.Number != owner.claimedIn }
 }
