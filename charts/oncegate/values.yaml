@@ -74,7 +74,7 @@ sidecar:
       memory: 512Mi
   # whether the sidecar gets a CPU or memory limit if all other containers of its pod have one
   addLimits: true
-  # seconds that a new pod's sidecar waits for Kafka and the store, before it is restarted
+  # seconds that a new pod's sidecar waits for Kafka, the store and lost ids, before it is restarted
   startupSeconds: 120
   # sends the connections of applications to their sidecars
   redirect:
