@@ -2,6 +2,7 @@ package stamp
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -147,7 +148,17 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		d.table.Find(s.Copy, held, offset)
 	case "absent": // the log does not hold the batch
-		d.table.Find(s.Copy, nil, -1)
+		if d.table.TakeAttempt(s.Copy) != nil {
+			fmt.Fprintf(&d.out, "send the attempt of #%d again\n", n)
+		} else {
+			d.table.Find(s.Copy, nil, -1)
+		}
+	case "shared": // like missed, for a batch whose slot a retry may only read
+		s.State = Taken
+		d.table.Miss(&s.Batch, int64(n))
+		d.table.Read(s.Copy, s.sent)
+	case "held": // such a batch has got no response, and may still arrive
+		d.table.KeepAttempt(s.Copy, []byte("batch"), int64(n), math.MaxInt)
 	case "ends": // the broker tells the topic's policy, if it may, and the end of the log
 		s.tail.Asked(map[string]Policy{"keeps": Keeps, "compacts": Compacts, "untold": Untold}[d.topic], offset)
 	case "read": // the log holds these records; "-" is an offset without one, and "?" can't be decoded
@@ -231,6 +242,7 @@ func (d *dialogue) submit(s *said) {
 		if len(rest) > 0 {
 			fmt.Fprintf(&d.out, "stamp %v", rest)
 			s.Sent = true
+			d.table.Overtake(s.Place)
 		}
 		fmt.Fprintln(&d.out)
 		s.Claims, s.sent = v.Claims, nil

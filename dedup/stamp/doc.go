@@ -24,7 +24,8 @@
 // value is not acknowledged, its client is taken to retry both.
 //
 // If it isn't known whether a copy is stored, its retry is written into the same slot.
-// Whichever arrives first is stored, and the broker drops the other.
+// Whichever arrives first is stored, and the broker drops the other. If other writers share the slot, the first attempt
+// itself is sent again; see attempt.go.
 //
 // In this package's names, "key" means Kafka's record key, and a Claim is a record's claim to a
 // receipt. Neither has anything to do with the ids and claims of dedup/keys.

@@ -19,6 +19,7 @@ type small struct {
 	faults, ends, boots, backs int
 	sweeps, moves              int
 	inTurn, slow, atOnce       bool
+	shared                     bool
 	bug                        bug
 	compaction
 	dialect
@@ -28,7 +29,7 @@ func (s small) start() *world {
 	w := newWorld(s.programs...)
 	w.faults, w.ends, w.boots, w.backs, w.inTurn, w.bug = s.faults, s.ends, s.boots, s.backs, s.inTurn, s.bug
 	w.sweeps, w.moves, w.slow, w.atOnce = s.sweeps, s.moves, s.slow, s.atOnce
-	w.compaction, w.dialect = s.compaction, s.dialect
+	w.compaction, w.dialect, w.shared = s.compaction, s.dialect, s.shared
 	return w
 }
 

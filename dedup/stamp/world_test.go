@@ -39,6 +39,7 @@ type world struct {
 	later  string // a value that was acknowledged, but is not the last of its key in the log
 	// compaction is what happens on a compacted topic; see compacted_test.go.
 	compaction
+	sharing // see attempt_test.go
 }
 
 // dialect is how the broker answers, and how that is read.
@@ -81,6 +82,10 @@ type request struct {
 	ready   bool
 	came    int // the length of the log when it came
 	tail    Tail
+
+	lost     bool   // its connection to the broker broke
+	attempt  []byte // it has to send this again
+	searched *Copy  // the copy in whose slot it has found nothing
 }
 
 // Errors as a client sees them.
@@ -104,6 +109,8 @@ const (
 	policyIgnored      // a compacted topic is taken for one that keeps all values
 	anySize            // DUPLICATE_SEQUENCE_NUMBER is taken for a success, whatever else was written into the slot
 	blindTrusts        // a log that may not be read is taken for one without other values
+	emptyIsFinal       // an empty slot counts as final, although its first attempt may still arrive
+	notOvertaken       // an attempt is kept although its client has written a newer batch
 )
 
 func newWorld(programs ...string) *world {
@@ -128,10 +135,13 @@ func (w *world) actions() (all []model.Action) {
 		default:
 			if ask := p.req.asks; ask != nil {
 				add(fmt.Sprintf("process %d's question is answered", i), func() { p.req.asks = nil; ask() })
+			} else if p.req.attempt != nil {
+				w.resend(p.req, add)
 			} else if p.req.sent != nil {
 				w.broker(fmt.Sprintf("the broker gets %s of process %d", p.req.content(p), i), p.req, add)
 			}
-			if w.ends > 0 {
+			// Its next retry waits until a search and the attempt after it have ended, so they count as one step here.
+			if w.ends > 0 && p.req.attempt == nil {
 				add(fmt.Sprintf("process %d gives up before its answer", i), func() { w.ends--; w.end(p.req, false); p.req = nil })
 			}
 		}
@@ -229,12 +239,25 @@ func (w *world) submit(r *request) {
 	case Ask, Read:
 		r.sent, r.asks = nil, func() { w.look(r, v); w.submit(r) }
 	case Search:
+		if w.shared && len(w.late) > 0 { // a retry waits for the writer of a connection that has ended
+			r.waiting, r.sent = true, nil
+			return
+		}
 		f := w.slots[v.Copy.Slot]
 		var held []Record
 		for _, content := range w.log[f.offset : f.offset+f.count] {
 			held = append(held, parse(content))
 		}
-		r.sent, r.asks = nil, func() { w.table.Find(v.Copy, held, int64(f.offset)); w.resubmit(); w.submit(r) }
+		r.sent, r.asks = nil, func() {
+			if held == nil {
+				r.attempt, r.searched = w.table.TakeAttempt(v.Copy), v.Copy
+			}
+			if r.attempt == nil {
+				w.table.Find(v.Copy, held, int64(f.offset))
+				w.resubmit()
+				w.submit(r)
+			}
+		}
 		if !w.slow {
 			ask := r.asks
 			r.asks = nil
@@ -256,6 +279,12 @@ func (w *world) submit(r *request) {
 		if r.Sent = len(r.sent) > 0; r.Sent {
 			w.ids++
 			r.Slot = Slot{ProducerID: w.ids}
+			if w.shared {
+				r.State = Taken
+			}
+			if w.bug != notOvertaken {
+				w.table.Overtake(r.Place)
+			}
 		} else {
 			r.answer(success)
 		}
@@ -353,6 +382,7 @@ func (w *world) broker(name string, r *request, add func(string, func())) {
 		stray := *r
 		stray.sent = slices.Clone(r.sent)
 		w.strays = append(w.strays, &stray)
+		r.lost = w.shared
 		w.learn(r, Unknown, -1)
 	})
 }
@@ -409,7 +439,11 @@ func (w *world) learn(r *request, state State, offset int64) {
 			w.submit(r)
 		}
 	} else {
+		if w.shared && state == Unknown {
+			state = Taken
+		}
 		w.table.Answer(&r.Batch, state, offset)
+		w.keepAttempt(r)
 		if state == Stored {
 			r.answer(success)
 		} else {
@@ -491,6 +525,7 @@ func (w *world) end(r *request, told bool) {
 				sent = append(sent, r.records[i])
 			}
 			w.table.Read(r.Copy, sent)
+			w.keepAttempt(r)
 		}
 		r.Claims = nil
 	}
@@ -598,8 +633,14 @@ func (w *world) fault() string {
 	if w.later != "" {
 		return fmt.Sprintf("%q was acknowledged last, and an older value lies behind it", w.later)
 	}
+	if w.resent != "" {
+		return fmt.Sprintf("%q was sent again, and is stored behind a newer batch", w.resent)
+	}
 	if fault := w.unpaid(); fault != "" {
 		return fault
+	}
+	if w.shared && w.landed && len(w.procs) > 1 { // an attempt that was overtaken may be stored beside its retry
+		return ""
 	}
 	stored, meant := w.count(func(p *process, _ int) bool { return p.tries > 0 })
 	for c, n := range stored {
@@ -621,7 +662,7 @@ func (w *world) key() string {
 			return
 		}
 		fmt.Fprint(&b, "r", r.proc, r.which, r.sent, r.waiting, r.ready, r.code, r.Sent, r.State, r.Offset, r.Slot, copies(r.Copy), r.refused)
-		fmt.Fprint(&b, r.sure, r.asks != nil, r.failed)
+		fmt.Fprint(&b, r.sure, r.asks != nil, r.failed, r.lost, r.attempt)
 		if w.policy != Unasked {
 			tail := r.tail
 			tail.filling = nil
@@ -648,7 +689,11 @@ func (w *world) key() string {
 	for _, r := range w.late {
 		say(r)
 	}
+	fmt.Fprint(&b, w.resent)
 	for _, c := range w.table.oldest {
+		if w.shared && !c.gone {
+			fmt.Fprint(&b, w.table.attempts[c.Place].batch, c.writesBefore == w.table.places[c.Place].writes)
+		}
 		if !c.gone {
 			fmt.Fprint(&b, "c", copies(c), c.Place.Topic, c.State, c.Offset, c.receipts, c.refilling, c.refilled, c.partly, c.ambiguous, c.rank, c.follows, c.outdated, c.Slot, len(c.Records), w.slots[c.Slot])
 		}
