@@ -288,3 +288,14 @@ func TestAVariableInTheFileOfRules(t *testing.T) {
 		}
 	}
 }
+
+// The tools print their rule in commands. Beside content in the id, the default of compare= would be refused there.
+func TestARuleWithDefaultsCanBeReadAgain(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"orders json:id enforce", "orders json:id+content enforce window=1d"} {
+		rule, err := parseRule(text)
+		if got := rule.WithDefaultsFor("orders").String(); err != nil || got != text {
+			t.Errorf("%s: got %q, %v", text, got, err)
+		}
+	}
+}

@@ -68,6 +68,39 @@ func TestThreeWordsKeepAConflictOpen(t *testing.T) {
 	clitest.ExpectRecords(t, broker, "payments", 2)
 }
 
+// A rule with content has no conflicts of its own, but nobody has decided those from before it. The test runs alone, too.
+func TestContentInTheIDEndsNoAlarm(t *testing.T) {
+	for _, options := range []string{"", " dead-letter=skipped"} {
+		before, after := "payments json:id enforce"+options, "payments json:id+content enforce window=1d"+options
+		broker := clitest.Broker(t, "payments", "skipped")
+		job := clitest.Producer(t, clitest.GateBefore(t, broker, "IDEMPOTENCY_KEYS="+before))
+		for _, id := range []string{"a", "b", "c", "d"} {
+			clitest.Produce(t, job, "payments", clitest.Payment(id, "1", 5, 0))
+			clitest.Produce(t, job, "payments", clitest.Payment(id, "1", 6, 0))
+		}
+		clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS="+before, "IDEMPOTENCY_KEYS_FILE=")
+		clitest.Expect(t, "restore --topic payments --letter 0/3 --dismiss", 0, "open conflicts of payments: 3")
+
+		pod := startWatchedBefore(t, broker, "IDEMPOTENCY_KEYS_FILE="+clitest.FileWith(t, after), "IDEMPOTENCY_KEYS=")
+		wait.Until(t, "the page shows three open conflicts", func() bool {
+			state := pod.state()
+			letters := state.Rules[0].DeadLetters
+			return letters != nil && letters.OpenConflicts != nil && *letters.OpenConflicts == 3 &&
+				len(letters.Restore) == 1 && state.Verdict.Level == notice.MayBeLost
+		})
+
+		clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS="+after, "IDEMPOTENCY_KEYS_FILE=")
+		clitest.Expect(t, "check kafka --strict", 1, "open conflicts of payments: 3", "restore --topic payments --conflicts --dry-run")
+		clitest.Expect(t, "find --topic payments --id a", 0, "1 may never have been stored", "dead letter 0/0 needs a decision", "!compare=")
+		clitest.Expect(t, "restore --topic payments --conflicts --dry-run", 1, "--letter 0/0", "--letter 0/1", "--letter 0/2", "!--letter 0/3", "!compare=")
+		clitest.Expect(t, "restore --topic payments --letter 0/0 --dismiss", 0, "open conflicts of payments: 2")
+		clitest.Expect(t, "restore --topic payments --letter 0/1", 0, "open conflicts of payments: 1")
+		clitest.Expect(t, "restore --topic payments --by json:id+content --id c", 0, "put back into payments: 1\n", "open conflicts of payments: 0")
+		clitest.Expect(t, "check kafka --strict", 0, "Ready")
+		clitest.ExpectRecords(t, broker, "payments", 6)
+	}
+}
+
 // refusingCreations returns a broker that refuses to create topics while refuses is set.
 func refusingCreations(t *testing.T) (addr string, refuses *atomic.Bool) {
 	broker, refuses := fake.Start(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "orders")), new(atomic.Bool)
