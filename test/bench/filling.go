@@ -11,7 +11,7 @@ import (
 // awaitFilling returns once the subject's bookmarks have passed all its messages. It returns for how long that has kept it busy.
 // The pause between two readings does not count, since a steady load would fill it.
 func (s *costSubject) awaitFilling() (busy time.Duration, err error) {
-	if s.name != manualRule {
+	if s.storeAddr == "" {
 		return 0, nil
 	}
 	store := redis.NewClient(&redis.Options{Addr: s.storeAddr, ReadTimeout: time.Minute})

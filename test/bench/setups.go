@@ -14,7 +14,7 @@ const (
 	manualRule = "the manual's rule" // that of docs/ids.md
 )
 
-// readingPause is how often an Oncegate with IDEMPOTENCY_REBUILD=on reads a topic's new messages.
+// readingPause is how often an Oncegate reads a topic's new messages.
 const readingPause = 3 * time.Second
 
 // setupTitle returns what the manual calls a setup.
@@ -55,7 +55,6 @@ func (c *costRun) startSetup(setup string, partitions int32, fields ruleFields, 
 			return nil, err
 		}
 		settings[0] += " compare=" + fields.compared + " dead-letter=" + dead
-		settings = append(settings, "IDEMPOTENCY_REBUILD=on")
 	}
 	if setup == inStore || setup == manualRule {
 		store, err := c.startStore(v.engine)
@@ -67,7 +66,7 @@ func (c *costRun) startSetup(setup string, partitions int32, fields ruleFields, 
 		if v.msetex {
 			url += "?msetex=on"
 		}
-		settings = append(settings, "IDEMPOTENCY_STORE="+url)
+		settings = append(settings, "IDEMPOTENCY_STORE="+url, "IDEMPOTENCY_REBUILD=on") // earlier revisions need that
 	}
 	switch setup {
 	case kafkaAlone:
