@@ -42,7 +42,7 @@ func (s *Share) AddedSince(at int64) { s.since = at }
 // NoteClock reports whether the share has forgotten ids too early, since the clock was ahead, and is now set back. From then on,
 // it counts as begun now. A step of a fiftieth of the window is no news.
 func (s *Share) NoteClock(now int64) (hasLost bool) {
-	if s.dropped > 0 || s.forgot <= now-s.Window+s.Window/50 {
+	if s.dropped > 0 || s.forgot <= max(0, now-s.Window+s.Window/50) {
 		return false
 	}
 	s.since, s.forgot = now, 0

@@ -36,6 +36,9 @@ var write = flag.String("write", "", "let this release write the fixtures that i
 // forEver keeps fixtures from ageing: what they hold counts for a hundred years.
 var forEver = []string{"IN_DOUBT_TTL=876000h", "IDEMPOTENCY_WINDOW=876000h", "UPSTREAM_GIVE_UP=876000h"}
 
+// withoutFilling holds unless a story says otherwise. What is read from a topic would hide what a fixture fails to bring.
+var withoutFilling = []string{"IDEMPOTENCY_REBUILD=off"}
+
 func TestStored(t *testing.T) {
 	for _, st := range stories {
 		for _, revision := range st.releases {
@@ -79,6 +82,8 @@ func (st *story) verify(t *testing.T, reader tree, path string) {
 	if len(st.retries) == 0 {
 		return
 	}
+	filled := st.replay(t, reader, path, true, "IDEMPOTENCY_REBUILD=")
+	filled.recognisesAll(t, st.retries)
 	control := st.replay(t, reader, path, false)
 	for _, r := range st.retries {
 		if control.recognises(t, r) {
@@ -113,6 +118,7 @@ func (st *story) prepare(t *testing.T) (s *stage, env []string) {
 // record lets a release write a fixture.
 func (st *story) record(t *testing.T, release tree, path string) {
 	s, env := st.prepare(t)
+	env = slices.Concat(withoutFilling, env)
 	between, err := faults.Listen("127.0.0.1:0", s.kafka.addr, &faults.Plan{Watch: s.watch})
 	must(t, err)
 	t.Cleanup(between.Close)
@@ -156,8 +162,9 @@ func (st *story) record(t *testing.T, release tree, path string) {
 
 // replay starts an Oncegate with a fixture. Unless whole is set, it gets only the records
 // in the topics: no STATE_DIR, no values in the store, and no marks.
-func (st *story) replay(t *testing.T, reader tree, path string, whole bool) *stage {
+func (st *story) replay(t *testing.T, reader tree, path string, whole bool, more ...string) *stage {
 	s, env := st.prepare(t)
+	env = slices.Concat(withoutFilling, env, more)
 	packed := read(t, path)
 	var err error
 	s.files, err = zip.NewReader(bytes.NewReader(packed), int64(len(packed)))

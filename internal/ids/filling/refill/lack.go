@@ -89,5 +89,8 @@ func (g *Growth) LackAt(t Terms, start, oldest, retention, now int64) Lack {
 // KnownSince returns since when all ids of a topic are known, once it is read to its end. The store has all that were written
 // since checkedSince, also those that can't be read. lacksUntil is the latest Lack.Until.
 func (t Terms) KnownSince(checkedSince, lacksUntil, now int64) int64 {
+	if lacksUntil == 0 {
+		return now - t.Window
+	}
 	return max(now-t.Window, min(checkedSince, lacksUntil))
 }
