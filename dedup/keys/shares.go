@@ -1,10 +1,6 @@
 package keys
 
-import (
-	"iter"
-	"maps"
-	"slices"
-)
+import "slices"
 
 // Terms are the settings of a rule that a Memory needs.
 type Terms struct {
@@ -38,6 +34,14 @@ func (s *Share) Whole() int64 { return max(s.since, s.forgot) }
 
 // AddedSince records that all ids were added which were stored since a time. Earlier ones may be missing.
 func (s *Share) AddedSince(at int64) { s.since = at }
+
+// Oldest returns when its oldest id was stored, to the second, or ForEver if it has none.
+func (s *Share) Oldest() int64 {
+	if s.len == 0 {
+		return ForEver
+	}
+	return s.runs[0].at
+}
 
 // NoteClock reports whether the share has forgotten ids too early, since the clock was ahead, and is now set back. From then on,
 // it counts as begun now. A step of a fiftieth of the window is no news.
@@ -151,7 +155,12 @@ func (m *Memory) topic(id [16]byte) *Topic {
 func (m *Memory) Topic(id [16]byte) *Topic { return m.topics[id] }
 
 // TopicIDs returns the ids of all topics that the memory knows, in any order.
-func (m *Memory) TopicIDs() iter.Seq[[16]byte] { return maps.Keys(m.topics) }
+func (m *Memory) TopicIDs() (all [][16]byte) {
+	for id := range m.topics {
+		all = append(all, id)
+	}
+	return all
+}
 
 // Window returns how long the topic's ids are remembered.
 func (t *Topic) Window() int64 { return t.share.Window }

@@ -33,7 +33,7 @@ spec:
           args: [
             --appendonly, "yes", --save, "", --maxmemory, 640mb, --maxmemory-policy, noeviction,
             --user, default, "off",
-            --user, oncegate, "on", ">$(PASSWORD)", "~oncegate:*", +get, +set, +del, +eval, +info, +mget]
+            --user, oncegate, "on", ">$(PASSWORD)", "~oncegate:*", +get, +set, +del, +eval, +info, +mget, +pttl]
           env:
             - name: PASSWORD
               valueFrom: {secretKeyRef: {name: oncegate, key: IDEMPOTENCY_STORE_PASSWORD}}

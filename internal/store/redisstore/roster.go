@@ -156,17 +156,3 @@ func (x *index) Tell(ctx context.Context, f refill.Findings) error {
 	_, err := x.roster(ctx, fmt.Sprintf("%s=%d %s=%d", wentBack, f.WentBackAt, duplicate, f.DuplicateAt)) // it ignores a 0
 	return err
 }
-
-// checkedWindow returns the window of the last rule that has checked the topic's writes, or 0. Only an observer needs it.
-// Another identity counts, too, since it may differ only in its delivery headers.
-func (x *index) checkedWindow(ctx context.Context) (int64, error) {
-	if !x.party.Observes {
-		return 0, nil
-	}
-	values, err := x.execAll(ctx, x.client(), [][]any{{"get", nameOfChecked(x.topic)}})
-	if err != nil {
-		return 0, err
-	}
-	entry, _ := parseChecked(values[0])
-	return entry.window, nil
-}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
@@ -110,12 +111,12 @@ func TestAReadingGoesOnAfterARestart(t *testing.T) {
 	stored(t, past, earlier)
 	stored(t, past, messages(1, "", "x"))
 	var hasLeader atomic.Bool // the second partition
-	var readFrom atomic.Int64 // the first
+	var fetches atomic.Int64  // of the first
 	past.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		past.Broker.KeepControl()
 		asked := req.(*kmsg.FetchRequest).Topics[0].Partitions[0]
 		if asked.Partition == 0 {
-			readFrom.Store(asked.FetchOffset)
+			fetches.Add(1)
 		}
 		resp := req.ResponseKind().(*kmsg.FetchResponse)
 		refusal := kmsg.FetchResponseTopicPartition{Partition: 1, ErrorCode: wire.LeaderNotAvailable}
@@ -124,14 +125,82 @@ func TestAReadingGoesOnAfterARestart(t *testing.T) {
 	})
 	first := podOn(t, past.Broker, ByHeader, stateIn(dir), filling)
 	first.Logged(t, notice.RebuildDelayed.Text)
+	Eventually(t, "the bookmarks are saved", func() bool {
+		for _, b := range journal.LoadBookmarks(dir) {
+			return len(b.Offsets) > 0 && b.Offsets[0] == 2500
+		}
+		return false
+	})
 	first.Shutdown(t.Context())
+	fetches.Store(0)
 
 	r := podOn(t, past.Broker, ByHeader, stateIn(dir), filling, soonGivingUp)
 	Expect(t, "while ids are missing", codeOf(t, r, messages(0, "", "x")), wire.RequestTimedOut)
 	hasLeader.Store(true)
 	awaitWhole(t, r)
-	Expect(t, "where the first partition is read from", readFrom.Load(), 2000)
+	Expect(t, "reads of the first partition", fetches.Load(), 0)
 	Expect(t, "repeats", stored(t, r, manyIDs(0, 2500))+stored(t, r, messages(0, "", "x")), 0)
+}
+
+// One of its partitions has no ids before, and the other gets a write of its own behind the unread messages.
+func TestARestartMissesNothingThatOthersHaveWritten(t *testing.T) {
+	t.Parallel()
+	past, dir := NewRig(t), t.TempDir()
+	start := func() *Rig { return podOn(t, past.Broker, ByHeader, stateIn(dir), filling) }
+	first := start()
+	awaitWhole(t, first)
+	Eventually(t, "the bookmarks are saved", func() bool { return len(journal.LoadBookmarks(dir)) > 0 })
+	stored(t, past, messages(0, "", "a"))
+	stored(t, first, messages(0, "", "own"))
+	first.Shutdown(t.Context())
+	stored(t, past, messages(1, "", "b own"))
+	r := start()
+	r.Logged(t, notice.StoredTwice.Text)
+	Eventually(t, "all is read", func() bool { return r.KeyStats().Stored >= 4 })
+	Expect(t, "repeats", stored(t, r, messages(2, "", "a b own")), 0)
+}
+
+// A release that does not fill has run in between, so the bookmarks are far behind. In the control, the store has gone back to them.
+func TestBookmarksThatAreOnlyBehindFailNoWrite(t *testing.T) {
+	t.Parallel()
+	for isLost, want := range map[bool]int16{false: 0, true: wire.RequestTimedOut} {
+		past, server := NewRig(t), redis.Start(t)
+		first := podOn(t, past.Broker, Sharing(t, server), filling)
+		awaitWhole(t, first)
+		first.Shutdown(t.Context())
+		between := past
+		if !isLost {
+			between = podOn(t, past.Broker, Sharing(t, server))
+		}
+		meanwhile := manyIDs(0, 11_000)
+		meanwhile.Timestamp = time.Now().UnixMilli()
+		stored(t, between, meanwhile)
+		between.Shutdown(t.Context())
+		release := make(chan struct{})
+		var fetches atomic.Int32
+		past.Broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+			if fetches.Add(1) > 2 { // after the samples
+				fake.Hold(past.Broker, release)
+			}
+			return nil, nil, false
+		})
+		r := podOn(t, past.Broker, Sharing(t, server), filling, func(c *proxy.Config) { c.GiveUp = 5 * time.Second })
+		Expect(t, "a new id", codeOf(t, r, messages(1, "", "new")), want)
+		close(release)
+	}
+}
+
+// The first reading writes entries again, since they may have a shorter window. That must not shorten one.
+func TestAFirstReadingShortensNoWindow(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	first, b := NewRig(t, Sharing(t, server)), manyIDs(0, 1)
+	b.Timestamp -= (45 * time.Minute).Milliseconds()
+	stored(t, first, b)
+	first.Shutdown(t.Context())
+	awaitWhole(t, podOn(t, first.Broker, Sharing(t, server), filling))
+	name := server.Keys(t, "oncegate:"+strings.Repeat("?", 16))[0]
+	Expect(t, "its life", server.TTL(t, name).Round(10*time.Minute), time.Hour)
 }
 
 // STATE_DIR takes no ids for a while, so it has a hole after the next restart.

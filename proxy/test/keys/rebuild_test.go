@@ -159,6 +159,17 @@ func TestRebuildBehindAFutureTimestamp(t *testing.T) {
 	Expect(t, "after its window", r.Insist(t, Plain(0, "b", now.UnixMilli())), Answer{0, 0, 2})
 }
 
+// That future has come, and lies in the window. The message behind it is older than the window.
+func TestRebuildBehindATimestampThatWasAhead(t *testing.T) {
+	t.Parallel()
+	before, now := NewRig(t), time.Now()
+	before.Insist(t, Plain(0, "a", now.Add(-time.Minute).UnixMilli()))
+	before.Insist(t, Plain(0, "b", now.Add(-2*time.Hour).UnixMilli()))
+	r := podOn(t, before.Broker, ByContent, filling)
+	Expect(t, "within its window", r.Insist(t, Plain(0, "a", now.UnixMilli())), Answer{0, 0, 0})
+	Expect(t, "after its window", r.Insist(t, Plain(0, "b", now.UnixMilli())), Answer{0, 0, 2})
+}
+
 // A timestamp far ahead does not say when its message was stored. Its window may be over, and no reading may bring its id back.
 func TestRebuildRevivesNoIDFromTheFuture(t *testing.T) {
 	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {

@@ -5,11 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 func paymentOf(id string, amount int) *kgo.Record {
@@ -19,7 +21,7 @@ func paymentOf(id string, amount int) *kgo.Record {
 // The topic gets second copies for each good reason, and then one from a producer that writes past the rule. Only the last is reported.
 func TestASecondWriterIsSeen(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		past := NewRig(t)
+		past := podOn(t, fake.Start(t, kfake.SeedTopics(1, Topic, "skipped")))
 		past.SendBatch(t, paymentOf("older than the rule", 1), paymentOf("older than the rule", 1))
 		r := podOn(t, past.Broker, store, Ruled(proxy.Rule{Parts: "json:id", DeadLetter: "skipped"}), filling)
 		awaitWhole(t, r)
@@ -42,6 +44,18 @@ func TestASecondWriterIsSeen(t *testing.T) {
 		past.SendBatch(t, twice)
 		r.Logged(t, notice.StoredTwice.Text)
 		Expect(t, "the first copy that is reported", r.Logs.FilterMessage("a message is a second copy").All()[0].ContextMap()["offset"], any(end))
+	})
+}
+
+// No conflict was ever kept, so none can have been put back.
+func TestASecondWriterWhoseCopiesDiffer(t *testing.T) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
+		past := NewRig(t)
+		r := podOn(t, past.Broker, store, Ruled(proxy.Rule{Parts: "json:id", KeepsConflicts: true}), filling)
+		awaitWhole(t, r)
+		r.SendBatch(t, paymentOf("twice", 1))
+		past.SendBatch(t, paymentOf("twice", 2))
+		r.Logged(t, notice.StoredTwice.Text)
 	})
 }
 

@@ -27,6 +27,7 @@ func TestWhatARecordDoesToItsEntry(t *testing.T) {
 		"its own entry stays":                    {held: storedAt(1, 7)},
 		"also without an offset":                 {held: storedAt(1, -1)},
 		"unless it may have a shorter window":    {held: same, isEarly: true, want: renewed},
+		"not after a whole window of this rule":  {by: Author{HasChecked: true, OwnsWindows: true}, held: same, isEarly: true},
 		"other digests stay":                     {held: ofOtherParts},
 		"also when the entry is renewed":         {held: ofOtherParts, isEarly: true, want: Change{Place: ofOtherParts.Place, Until: 1400}},
 		"an unknown offset is filled in":         {held: storedAt(1, -1), isEarly: true, want: Change{Place: storedAt(1, 7).Place, Until: 1400}},

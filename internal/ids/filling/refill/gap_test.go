@@ -19,13 +19,13 @@ func TestWhenAllWritesWait(t *testing.T) {
 	expect("too long", MaxWait, false)
 	g.Meet(afterLosses(2), 50_000)
 	g.Close(afterLosses(1))
-	g.Fail(afterLosses(1), false)
+	g.Fail(afterLosses(1), false, false)
 	g.Join(afterLosses(1), 0)
 	expect("after the news of an earlier epoch", 50_000, true)
 	g.Join(afterLosses(2), 50_000-MaxWait)
 	expect("another has read for too long", 50_000, false)
 	g.Meet(afterLosses(3), 60_000)
-	g.Fail(afterLosses(3), false)
+	g.Fail(afterLosses(3), false, false)
 	expect("stopped", 60_000, false)
 	g.Meet(afterLosses(4), 60_000)
 	g.Close(afterLosses(4))
@@ -60,6 +60,9 @@ func TestWritesAwaitOnlyLostIDs(t *testing.T) {
 		{"an election while ids are lost", "Le", true},
 		{"an election before the store is asked", "e", true},
 		{"an election while nothing shows a loss", "Ue", false},
+		{"the same, with many records unread", "UE", true},
+		{"the store has their ids", "Ux", false},
+		{"that does not excuse a loss", "Uclx", true},
 		{"a right or room is lacking", "Lf", false},
 		{"a cluster has grown", "Uclg", false},
 	} {
@@ -78,8 +81,10 @@ func TestWritesAwaitOnlyLostIDs(t *testing.T) {
 				epoch.Number++
 			case 'r':
 				g = g.Successor()
-			case 'e', 'f':
-				g.Fail(epoch, event == 'e')
+			case 'e', 'E', 'f':
+				g.Fail(epoch, event != 'f', event == 'E')
+			case 'x':
+				g.Excuse(epoch)
 			case 'g':
 				g.NoteResharding()
 			}
@@ -98,9 +103,9 @@ func TestCauses(t *testing.T) {
 		"an empty store":                      {CauseInStore(true, now, now), Lost},
 		"a store of an earlier release":       {CauseInStore(true, now, hourAgo), NeverKnown},
 		"a store that was emptied long ago":   {CauseInStore(true, hourAgo+2000, hourAgo), Lost},
-		"an empty memory":                     {CauseInMemory(now, 0), Lost},
-		"a memory with a hole":                {CauseInMemory(now, hourAgo), Lost},
-		"a memory with all ids of a new rule": {CauseInMemory(hourAgo, hourAgo+1), NeverKnown},
+		"an empty memory":                     {CauseInMemory(now, now, now), Lost},
+		"a memory with a hole":                {CauseInMemory(hourAgo+1, hourAgo, now), Lost},
+		"a memory with all ids of a new rule": {CauseInMemory(hourAgo, hourAgo+1, now), NeverKnown},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s: got %d, want %d", what, c.got, c.want)

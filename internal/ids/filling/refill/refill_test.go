@@ -8,14 +8,17 @@ import (
 
 func TestRoom(t *testing.T) {
 	enforced, observed := Terms{}, Terms{Observes: true}
-	if !enforced.HasRoom(7000, 10_000, 5, true, 0.8) || enforced.HasRoom(7000, 10_000, 6, true, 0.8) || !enforced.HasRoom(7000, 0, 6, true, 0.8) {
+	if !enforced.HasRoom(7000, 10_000, 5, FirstReading, 0.8) || enforced.HasRoom(7000, 10_000, 6, FirstReading, 0.8) || !enforced.HasRoom(7000, 0, 6, FirstReading, 0.8) {
 		t.Error("an enforced rule does not stop at 80 % of a limit")
 	}
-	if !enforced.HasRoom(8500, 10_000, 5, false, 0.8) || enforced.HasRoom(8500, 10_000, 6, false, 0.8) || observed.HasRoom(4000, 10_000, 6, false, 0.8) {
+	if !enforced.HasRoom(8500, 10_000, 5, LaterReading, 0.8) || enforced.HasRoom(8500, 10_000, 6, LaterReading, 0.8) || observed.HasRoom(4000, 10_000, 6, LaterReading, 0.8) {
 		t.Error("following must go on to 95 %, but only under enforce")
 	}
-	if !observed.HasRoom(4000, 10_000, 5, true, 0.8) || observed.HasRoom(4000, 10_000, 6, true, 0.8) {
+	if !observed.HasRoom(4000, 10_000, 5, FirstReading, 0.8) || observed.HasRoom(4000, 10_000, 6, FirstReading, 0.8) {
 		t.Error("a rule that observes does not stop at half")
+	}
+	if !enforced.HasRoom(4000, 10_000, 5, Unused, 0.8) || enforced.HasRoom(4000, 10_000, 6, Unused, 0.8) {
+		t.Error("a topic that only others write does not stop at half")
 	}
 }
 

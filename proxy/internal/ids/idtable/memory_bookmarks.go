@@ -4,112 +4,114 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
-
-	"github.com/cespare/xxhash/v2"
+	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/filling"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+	"github.com/oncegate/oncegate/internal/store/journal"
 )
 
-// The memory's bookmarks are in the process. After a restart, a memory that has all ids goes on behind the last of them. One that
-// was being filled goes on where it was, since Kubernetes restarts a sidecar that takes long to get ready. For that, the journal
-// gets an entry among the ids now and then, whose offset is the bookmark. Earlier releases take it for an id.
-
-// memoryBookmarks is the part of a memoryIndex that says what is left to read.
-type memoryBookmarks struct {
-	partitions []memoryBookmark
-	wholeSince int64           // of the rule's share, when the index was opened
-	behindIDs  map[int32]int64 // the offset after each partition's last id; nil unless the memory had all ids then
-}
+// The memory's bookmarks pass over what this process has written. STATE_DIR gets them every few seconds. So a restart misses
+// nothing that others have written, and a sidecar that Kubernetes restarts during a long reading goes on where it was.
 
 // memoryBookmark is the bookmark of one partition.
 type memoryBookmark struct {
 	offset int64
-	saved  int64  // the last one in the journal, or where the reading began
+	lack   refill.Lack
 	own    []span // what this process has written beyond it
-	// isWhole says that the memory had all its ids when the index was opened. That is not so of a partition that came later.
-	isWhole bool
 }
 
 type span struct{ from, to int64 }
 
-// savedEach is after how many records of a first reading a bookmark is saved.
-const savedEach = 1000
+// nameOfBookmarks names a topic's journal.Bookmarks.
+func nameOfBookmarks(t *filling.Topic) string {
+	return fmt.Sprintf("%x:%x:%x:%d", t.ID, t.Rule, t.Identity, t.Window)
+}
 
-// goOnBehind lets the reading begin behind the ids of some runs.
-func (x *memoryIndex) goOnBehind(runs []*keys.Run) {
-	x.behindIDs = make(map[int32]int64)
-	for _, run := range runs {
-		x.k.enforced.Each(run, func(key keys.Key, at keys.Place) {
-			if at.Offset >= 0 && isSurelyID(key) {
-				x.behindIDs[at.Partition] = max(x.behindIDs[at.Partition], at.Offset+1)
-			}
-		})
+// saveBookmarks keeps the bookmarks for a changed rule, and for the next process. Only the filler's goroutine calls it.
+func (k *Keys) saveBookmarks(all []filling.State) {
+	k.mu.Lock()
+	saved := make(map[string]journal.Bookmarks)
+	for _, t := range all {
+		x, share := k.indexes[t.ID], k.shareByID(t.Rule)
+		if x == nil || x.topic != t.Topic || share == nil || x.beginsAtEnd {
+			continue
+		}
+		b := journal.Bookmarks{Offsets: x.offsets(), WholeSince: share.Whole(), AwaitsLost: t.MayBeLost}
+		if t.IsWhole && share.Whole() <= startOf(t.Window, time.Now().UnixMilli()) { // that time moves on as ids end
+			b.WholeSince = 0
+		}
+		saved[nameOfBookmarks(t.Topic)] = b
+	}
+	hasChanged := !reflect.DeepEqual(saved, k.bookmarks)
+	k.bookmarks = saved
+	isSaved := k.journal != nil
+	k.mu.Unlock()
+	if hasChanged && isSaved {
+		_ = journal.SaveBookmarks(k.Journal.Dir, saved) // the earlier ones stay true
 	}
 }
 
-// isSurelyID reports whether an entry is neither a bookmark, nor one of those in marks.go. A few ids look like these.
-func isSurelyID(key keys.Key) bool {
-	return !slices.Contains([]uint64{'R', 'O', 'B', 'U'}, key[1]>>56)
-}
-
-// bookmarkKey names a saved bookmark. A loss of ids changes wholeSince, and so does the end of the reading. So neither leaves one behind.
-func (x *memoryIndex) bookmarkKey(partition int32) keys.Key {
-	t := x.topic
-	return keys.Key{xxhash.Sum64String(fmt.Sprint(t.ID, t.Rule, t.Identity, t.Window, x.wholeSince)), 'R'<<56 | uint64(uint32(partition))}
+// saveLastBookmarks adds the writes since the last call of saveBookmarks. The lock is held.
+func (k *Keys) saveLastBookmarks() {
+	if len(k.bookmarks) == 0 || k.filler == nil {
+		return
+	}
+	for _, x := range k.indexes {
+		if x == nil {
+			continue
+		}
+		if b, isSaved := k.bookmarks[nameOfBookmarks(x.topic)]; isSaved {
+			b.Offsets = x.offsets()
+			k.bookmarks[nameOfBookmarks(x.topic)] = b
+		}
+	}
+	_ = journal.SaveBookmarks(k.Journal.Dir, k.bookmarks)
 }
 
 func (x *memoryIndex) Bookmarks(_ context.Context, partitions int) ([]int64, error) {
 	x.k.mu.Lock()
 	defer x.k.mu.Unlock()
-	all, isWhole := make([]int64, partitions), x.behindIDs != nil && len(x.partitions) == 0
-	for i := range all {
-		if i == len(x.partitions) {
-			offset := x.restored(int32(i))
-			x.partitions = append(x.partitions, memoryBookmark{offset: offset, saved: offset, isWhole: isWhole})
-		}
-		all[i] = x.partitions[i].passOwn()
+	for len(x.partitions) < partitions {
+		x.partitions = append(x.partitions, memoryBookmark{offset: refill.NoBookmark})
 	}
-	return all, nil
+	return x.offsets()[:partitions], nil
 }
 
-// restored returns how far an earlier process or rule has got with a partition.
-func (x *memoryIndex) restored(partition int32) int64 {
-	if offset, hasIDs := x.behindIDs[partition]; hasIDs {
-		return offset
+// offsets returns the bookmarks. The lock is held.
+func (x *memoryIndex) offsets() (all []int64) {
+	for i := range x.partitions {
+		all = append(all, x.partitions[i].passOwn())
 	}
-	if at, isSaved := x.k.enforced.Find(x.bookmarkKey(partition)); isSaved {
-		return at.Offset
+	return all
+}
+
+func (x *memoryIndex) Lacks(_ context.Context, partitions int) ([]refill.Lack, error) {
+	x.k.mu.Lock()
+	defer x.k.mu.Unlock()
+	all := make([]refill.Lack, partitions)
+	for i := range all {
+		all[i] = x.partitions[i].lack
 	}
-	return refill.NoBookmark
+	return all, nil
 }
 
 func (x *memoryIndex) Begin(_ context.Context, starts []refill.Start) error {
 	x.k.mu.Lock()
 	defer x.k.mu.Unlock()
 	for i, s := range starts {
-		b := &x.partitions[i]
-		if !s.Replaces(b.offset) {
-			continue
-		}
-		// The partition's ids have all ended. Timestamps that were ahead would bring them back.
-		if b.isWhole && b.offset == refill.NoBookmark {
+		if x.beginsAtEnd && s.Offset >= 0 {
 			s.Offset = s.End
 		}
-		b.offset, b.saved = s.Offset, s.Offset
+		if b := &x.partitions[i]; s.Replaces(b.offset) {
+			b.offset = s.Offset
+		}
 	}
+	x.beginsAtEnd = x.beginsAtEnd && slices.ContainsFunc(x.partitions, func(b memoryBookmark) bool { return b.offset == refill.NoBookmark })
 	return nil
-}
-
-// move moves a bookmark to the end of a chunk that was added.
-func (x *memoryIndex) move(c *refill.Chunk) {
-	b := &x.partitions[c.Partition]
-	b.offset = max(b.offset, c.To)
-	if x.k.journal != nil && !c.OnlyFollows && b.offset >= b.saved+savedEach {
-		b.saved = b.offset
-		x.k.journal.Added(x.topic.ID, []keys.Stored{{Key: x.bookmarkKey(c.Partition), Place: keys.Place{Partition: c.Partition, Offset: b.offset}}})
-	}
 }
 
 // maxOwnSpans limits the spans of a partition that is not read. Further ones are read like the records of others.

@@ -1,0 +1,41 @@
+package journal
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+)
+
+// Bookmarks says how far a topic's ids were read into the memory. They are saved after these ids, in a file beside them. Without
+// that file, ids are only read again, or those of other writers are missed. So it has no version, and earlier releases ignore it.
+type Bookmarks struct {
+	Offsets []int64 `json:"offsets"` // by partition
+	// WholeSince is the keys.Share.Whole of the topic's rule. A loss of ids changes that, and so makes the offsets void.
+	WholeSince int64 `json:"whole_since"`
+	AwaitsLost bool  `json:"awaits_lost"` // writes wait for the rest
+}
+
+const bookmarksFile = "bookmarks.json"
+
+// LoadBookmarks returns what SaveBookmarks has last got, or nothing if that can't be read.
+func LoadBookmarks(dir string) map[string]Bookmarks {
+	var all map[string]Bookmarks
+	text, err := os.ReadFile(filepath.Join(dir, bookmarksFile))
+	if err != nil || json.Unmarshal(text, &all) != nil {
+		return nil
+	}
+	return all
+}
+
+// SaveBookmarks replaces the bookmarks in the directory of a Keys.
+func SaveBookmarks(dir string, all map[string]Bookmarks) error {
+	name := filepath.Join(dir, bookmarksFile)
+	text, err := json.Marshal(all)
+	if err == nil {
+		err = os.WriteFile(name+".new", text, 0o600)
+	}
+	if err != nil {
+		return err
+	}
+	return os.Rename(name+".new", name)
+}
