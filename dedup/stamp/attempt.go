@@ -1,5 +1,7 @@
 package stamp
 
+import "slices"
+
 // Some copies are Taken from the start, since other writers share their slot, and rely on the size of the batch in it.
 // A retry may not write its own records there. But if the first attempt has got no response, an empty slot proves
 // nothing: the attempt may still arrive, and the retry would be a second copy.
@@ -7,27 +9,27 @@ package stamp
 // So the table keeps the bytes of that attempt. A retry that finds the slot empty sends them again, which is the same as
 // their late arrival. After that the slot is full, and a search is final.
 //
-// The attempt may have joined several batches, and the client may have retried only one of them. The others must not
-// land behind anything newer. So the attempt is dropped once its client writes to the partition, or has been away for
-// too long. Without an attempt, an empty slot counts as final. That risks a duplicate, but no loss.
+// Only a retry that has all records of the attempt may do so. The client has been told that the others have failed. They may
+// have newer values by now, from any client and any Oncegate. Without an attempt, an empty slot counts as final. That risks a
+// duplicate, but no loss.
 
 // RecordBytes is the memory that an open record takes, with its share of the maps. It is the unit of the table's limit.
 const RecordBytes = 200
 
 // attempt is a whole batch with its stamp, which may still be on its way to a broker.
 type attempt struct {
-	part     *Copy // one of the copies in it; the attempt ends with it
+	copy     *Copy // it has all records of the batch; the attempt ends with it
 	batch    []byte
 	failedAt int64
 }
 
 func (a attempt) size() int { return 1 + len(a.batch)/RecordBytes }
 
-// KeepAttempt records that a batch with the records of c has got no response. It owns batch from now on. It keeps
-// nothing if the client has written since c was opened, or if the table would grow beyond limit.
+// KeepAttempt records that a batch with just the records of c has got no response. It owns batch from now on. It keeps
+// nothing if the table would grow beyond limit.
 func (t *Table) KeepAttempt(c *Copy, batch []byte, now int64, limit int) {
 	a := attempt{c, batch, now}
-	if c.gone || c.writesBefore != t.places[c.Place].writes {
+	if c.gone {
 		return
 	}
 	t.dropAttempt(c.Place)
@@ -39,21 +41,17 @@ func (t *Table) KeepAttempt(c *Copy, batch []byte, now int64, limit int) {
 
 // TakeAttempt is called instead of Find if the log shows nothing in the slot of c. If it returns a batch, send that, and
 // submit the retry again. If that write gets no response either, pass the batch back to KeepAttempt.
-func (t *Table) TakeAttempt(c *Copy) []byte {
-	a, ok := t.attempts[c.Place]
-	if !ok || c.gone || c.State != Taken || a.part.Slot.ProducerID != c.Slot.ProducerID || a.part.Slot.Epoch != c.Slot.Epoch {
+func (t *Table) TakeAttempt(c *Copy, retry []Record) []byte {
+	a := t.attempts[c.Place]
+	if a.copy != c || c.State != Taken {
+		return nil
+	}
+	claims, _, _ := t.places[c.Place].match(retry)
+	if others := func(claim Claim) bool { return claim.Copy != c }; len(slices.DeleteFunc(claims, others)) < len(c.Records) {
 		return nil
 	}
 	t.dropAttempt(c.Place)
 	return a.batch
-}
-
-// Overtake records that a client's batch is about to be written into a new slot.
-func (t *Table) Overtake(at Place) {
-	if p := t.places[at]; p != nil {
-		p.writes++
-		t.dropAttempt(at)
-	}
 }
 
 // SweepAttempts drops the attempts that have failed before the given time, and others while the table is above limit.

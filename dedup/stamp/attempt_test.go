@@ -17,14 +17,14 @@ func TestAttemptsAreBoundedAndReleased(t *testing.T) {
 		then  func(*Table, *Copy)
 		size  int
 	}{
-		"kept":         {withAttempt, func(t *Table, _ *Copy) { t.SweepAttempts(failedAt, withAttempt) }, withAttempt},
-		"kept twice":   {99, func(t *Table, c *Copy) { t.KeepAttempt(c, make([]byte, 10*RecordBytes), failedAt, 99) }, withAttempt},
-		"no room":      {withAttempt - 1, func(*Table, *Copy) {}, withCopy},
-		"room is gone": {withAttempt, func(t *Table, _ *Copy) { t.SweepAttempts(0, withCopy); t.Sweep(0, withCopy) }, withCopy},
-		"too old":      {withAttempt, func(t *Table, _ *Copy) { t.SweepAttempts(failedAt+1, withAttempt) }, withCopy},
-		"taken":        {withAttempt, func(t *Table, c *Copy) { t.TakeAttempt(c) }, withCopy},
-		"overtaken":    {withAttempt, func(t *Table, c *Copy) { t.Overtake(c.Place) }, withCopy},
-		"copy ended":   {withAttempt, (*Table).Close, 0},
+		"kept":          {withAttempt, func(t *Table, _ *Copy) { t.SweepAttempts(failedAt, withAttempt) }, withAttempt},
+		"kept twice":    {99, func(t *Table, c *Copy) { t.KeepAttempt(c, make([]byte, 10*RecordBytes), failedAt, 99) }, withAttempt},
+		"no room":       {withAttempt - 1, func(*Table, *Copy) {}, withCopy},
+		"room is gone":  {withAttempt, func(t *Table, _ *Copy) { t.SweepAttempts(0, withCopy); t.Sweep(0, withCopy) }, withCopy},
+		"too old":       {withAttempt, func(t *Table, _ *Copy) { t.SweepAttempts(failedAt+1, withAttempt) }, withCopy},
+		"taken":         {withAttempt, func(t *Table, c *Copy) { t.TakeAttempt(c, c.Records) }, withCopy},
+		"another retry": {withAttempt, func(t *Table, c *Copy) { t.TakeAttempt(c, []Record{parse("b")}) }, withAttempt},
+		"copy ended":    {withAttempt, (*Table).Close, 0},
 	} {
 		table := NewTable()
 		open := table.Open(Place{Client: "app"}, Slot{ProducerID: 1}, Taken, -1, 0)
@@ -34,7 +34,7 @@ func TestAttemptsAreBoundedAndReleased(t *testing.T) {
 		if table.size != c.size {
 			t.Errorf("%s: the size is %d, want %d", name, table.size, c.size)
 		}
-		if isKept := table.TakeAttempt(open) != nil; isKept != (c.size == withAttempt) {
+		if isKept := table.TakeAttempt(open, []Record{parse("a")}) != nil; isKept != (c.size == withAttempt) {
 			t.Errorf("%s: the attempt is kept: %t", name, isKept)
 		}
 	}
@@ -44,7 +44,9 @@ func TestAttemptsAreBoundedAndReleased(t *testing.T) {
 type sharing struct {
 	shared   bool
 	attempts []*request // the table keeps an index into it, in place of the bytes
-	resent   string     // an attempt that was sent again, and stored behind a newer batch
+	// hasPartialRetry says that a retry with only some records of its attempt has found the slot empty.
+	hasPartialRetry bool
+	resent          string // an attempt that was sent again by a retry that lacks some of its records
 }
 
 // keepAttempt gives the table a request that has got no response, once that has an open copy.
@@ -61,9 +63,8 @@ func (w *world) resend(r *request, add func(string, func())) {
 	batch := r.attempt
 	attempt := w.attempts[batch[0]]
 	add("the broker gets the first attempt again", func() {
-		_, isFull := w.slots[attempt.Slot]
-		for slot := range w.slots {
-			if !isFull && slot.ProducerID > attempt.Slot.ProducerID { // each batch gets the next producer id
+		for _, i := range attempt.sent {
+			if !slices.ContainsFunc(r.records, func(own Record) bool { return own.Sum == attempt.records[i].Sum }) {
 				w.resent = attempt.content(w.procs[attempt.proc])
 			}
 		}
@@ -82,14 +83,14 @@ func (w *world) resend(r *request, add func(string, func())) {
 	}
 }
 
-// Whenever a first attempt arrives, its retry is stored once. Oncegate never sends it behind a newer batch. Each of the two
-// stops holding if its rule is taken away.
+// Whenever a first attempt arrives, its whole retry is stored once. Oncegate never sends a record again that nobody has retried.
+// Each of the two stops holding if its rule is taken away.
 func TestModelCheckOfSharedSlots_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for planted, s := range map[bug]small{
-		emptyIsFinal: {name: "one producer", programs: []string{"a b"}, faults: 3, ends: 2, slow: true},
-		notOvertaken: {name: "a newer value", programs: []string{"k:1 a", "k:2", "a"}, faults: 3, inTurn: true},
+		emptyIsFinal:    {name: "one producer", programs: []string{"a b"}, faults: 3, ends: 2, slow: true},
+		anyRetryResends: {name: "a newer value", programs: []string{"k:1 a", "k:2", "a"}, faults: 3, inTurn: true},
 	} {
 		s.shared = true
 		if r := s.check(0); !r.All {

@@ -148,7 +148,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		d.table.Find(s.Copy, held, offset)
 	case "absent": // the log does not hold the batch
-		if d.table.TakeAttempt(s.Copy) != nil {
+		if d.table.TakeAttempt(s.Copy, d.said[len(d.said)-1].records) != nil {
 			fmt.Fprintf(&d.out, "send the attempt of #%d again\n", n)
 		} else {
 			d.table.Find(s.Copy, nil, -1)
@@ -242,7 +242,6 @@ func (d *dialogue) submit(s *said) {
 		if len(rest) > 0 {
 			fmt.Fprintf(&d.out, "stamp %v", rest)
 			s.Sent = true
-			d.table.Overtake(s.Place)
 		}
 		fmt.Fprintln(&d.out)
 		s.Claims, s.sent = v.Claims, nil

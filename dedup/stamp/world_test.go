@@ -98,19 +98,19 @@ const (
 type bug int
 
 const (
-	noBug          bug = iota
-	resetIsUnread      // an answer that was delivered is taken for unread
-	claimsComeBack     // a claim is given back although its success was delivered
-	noOneSpends        // a copy pays for any number of successes
-	errorIsStored      // "out of order" from the broker is taken for "stored"
-	newSlot            // the retry of a batch in an unknown state gets a new slot
-	oldValueStays      // a receipt stays when another value of its key is written
-	copiesMove         // the copies in one cluster count in the next one
-	policyIgnored      // a compacted topic is taken for one that keeps all values
-	anySize            // DUPLICATE_SEQUENCE_NUMBER is taken for a success, whatever else was written into the slot
-	blindTrusts        // a log that may not be read is taken for one without other values
-	emptyIsFinal       // an empty slot counts as final, although its first attempt may still arrive
-	notOvertaken       // an attempt is kept although its client has written a newer batch
+	noBug           bug = iota
+	resetIsUnread       // an answer that was delivered is taken for unread
+	claimsComeBack      // a claim is given back although its success was delivered
+	noOneSpends         // a copy pays for any number of successes
+	errorIsStored       // "out of order" from the broker is taken for "stored"
+	newSlot             // the retry of a batch in an unknown state gets a new slot
+	oldValueStays       // a receipt stays when another value of its key is written
+	copiesMove          // the copies in one cluster count in the next one
+	policyIgnored       // a compacted topic is taken for one that keeps all values
+	anySize             // DUPLICATE_SEQUENCE_NUMBER is taken for a success, whatever else was written into the slot
+	blindTrusts         // a log that may not be read is taken for one without other values
+	emptyIsFinal        // an empty slot counts as final, although its first attempt may still arrive
+	anyRetryResends     // a retry of a part of an attempt sends all of it again
 )
 
 func newWorld(programs ...string) *world {
@@ -250,7 +250,12 @@ func (w *world) submit(r *request) {
 		}
 		r.sent, r.asks = nil, func() {
 			if held == nil {
-				r.attempt, r.searched = w.table.TakeAttempt(v.Copy), v.Copy
+				retry := r.records
+				if w.bug == anyRetryResends {
+					retry = v.Copy.Records
+				}
+				r.attempt, r.searched = w.table.TakeAttempt(v.Copy, retry), v.Copy
+				w.hasPartialRetry = w.hasPartialRetry || len(retry) < len(v.Copy.Records)
 			}
 			if r.attempt == nil {
 				w.table.Find(v.Copy, held, int64(f.offset))
@@ -281,9 +286,6 @@ func (w *world) submit(r *request) {
 			r.Slot = Slot{ProducerID: w.ids}
 			if w.shared {
 				r.State = Taken
-			}
-			if w.bug != notOvertaken {
-				w.table.Overtake(r.Place)
 			}
 		} else {
 			r.answer(success)
@@ -634,12 +636,12 @@ func (w *world) fault() string {
 		return fmt.Sprintf("%q was acknowledged last, and an older value lies behind it", w.later)
 	}
 	if w.resent != "" {
-		return fmt.Sprintf("%q was sent again, and is stored behind a newer batch", w.resent)
+		return fmt.Sprintf("%q was sent again, although a part of it was not retried", w.resent)
 	}
 	if fault := w.unpaid(); fault != "" {
 		return fault
 	}
-	if w.shared && w.landed && len(w.procs) > 1 { // an attempt that was overtaken may be stored beside its retry
+	if w.shared && w.landed && (w.hasPartialRetry || len(w.procs) > 1) { // an attempt that is not sent again may be stored beside its retry
 		return ""
 	}
 	stored, meant := w.count(func(p *process, _ int) bool { return p.tries > 0 })
@@ -689,10 +691,10 @@ func (w *world) key() string {
 	for _, r := range w.late {
 		say(r)
 	}
-	fmt.Fprint(&b, w.resent)
+	fmt.Fprint(&b, w.resent, w.hasPartialRetry)
 	for _, c := range w.table.oldest {
 		if w.shared && !c.gone {
-			fmt.Fprint(&b, w.table.attempts[c.Place].batch, c.writesBefore == w.table.places[c.Place].writes)
+			fmt.Fprint(&b, w.table.attempts[c.Place].batch)
 		}
 		if !c.gone {
 			fmt.Fprint(&b, "c", copies(c), c.Place.Topic, c.State, c.Offset, c.receipts, c.refilling, c.refilled, c.partly, c.ambiguous, c.rank, c.follows, c.outdated, c.Slot, len(c.Records), w.slots[c.Slot])

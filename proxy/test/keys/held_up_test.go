@@ -104,9 +104,9 @@ func (n *slowNetwork) lose() {
 func TestAMixedBatchThatIsHeldUpIsStoredOnce(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		words    string // a request for each; they are joined
+		words    string // a request for each
 		failures int
-	}{{"ab", 1}, {"AB", 1}, {"Ab", 1}, {"Ab", 2}, {"a B c D e F g H", 1}} {
+	}{{"ab", 1}, {"AB", 1}, {"Ab", 1}, {"Ab", 2}, {"aBcDeF", 1}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 				n := newSlowNetwork(t, store)
@@ -127,28 +127,19 @@ func TestAMixedBatchThatIsHeldUpIsStoredOnce(t *testing.T) {
 	}
 }
 
-// A mixed batch has failed, and never arrives. Its client retries only the record of j. That stores the whole first
-// attempt, unless the old value of k could then replace a newer one.
-func TestAnAttemptIsNotSentAgainBehindANewerValue(t *testing.T) {
+// A mixed batch has failed, and never arrives. Another Oncegate writes a newer value of k. Then a part of the batch comes again.
+// The control is a retry of all of it.
+func TestOnlyAWholeRetrySendsAnAttemptAgain(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		meanwhile func(*testing.T, *slowNetwork)
-		log       string
-	}{
-		"nothing":               {func(*testing.T, *slowNetwork) {}, "oxy"},
-		"a value without an id": {func(t *testing.T, n *slowNetwork) { write(t, n.Rig, "k=n") }, "nx"},
-		"a value with an id":    {func(t *testing.T, n *slowNetwork) { write(t, n.Rig, "k=n#2") }, "nx"},
-		// The client may have been at another Oncegate.
-		"a long time": {func(_ *testing.T, n *slowNetwork) { n.Receipts.Sweep(time.Now().Add(2 * n.Config.GiveUp)) }, "x"},
-	} {
-		t.Run(name, func(t *testing.T) {
+	for retry, log := range map[string]string{"j=x": "nx", "j=x i=y#1": "nxy", "k=o j=x i=y#1": "noxy"} {
+		t.Run(retry, func(t *testing.T) {
 			t.Parallel()
 			n := newSlowNetwork(t, func(*proxy.Config) {})
 			n.fail(t, rows("k=o j=x i=y#1"))
 			n.lose()
-			c.meanwhile(t, n)
-			write(t, n.Rig, "j=x")
-			Expect(t, "log", n.Values(t), c.log)
+			write(t, podOn(t, n.Broker), "k=n")
+			write(t, n.Rig, retry)
+			Expect(t, "log", n.Values(t), log)
 		})
 	}
 }

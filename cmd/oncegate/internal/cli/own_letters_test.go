@@ -2,6 +2,8 @@ package cli
 
 import (
 	"io"
+	"net"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -151,6 +153,47 @@ func TestUsersLearnEarlyThatConflictsCantBeKept(t *testing.T) {
 			awaitStall(t)
 			wait.Until(t, "nothing else is blocked", func() bool { return probe(t, "check") == 0 })
 		}, settings...)
+	}
+}
+
+// withRights returns the address of a broker that lists some rights on the topic orders, and on that for its conflicts.
+func withRights(t *testing.T, orders, skipped int32) string {
+	broker := fake.Start(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "orders"))
+	host, port, _ := net.SplitHostPort(broker.ListenAddrs()[0])
+	number, _ := strconv.Atoi(port)
+	broker.ControlKey(int16(kmsg.Metadata), func(raw kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		const describe = 1 << kmsg.ACLOperationDescribe
+		resp := raw.ResponseKind().(*kmsg.MetadataResponse)
+		resp.Brokers = []kmsg.MetadataResponseBroker{{Host: host, Port: int32(number)}}
+		resp.Topics = []kmsg.MetadataResponseTopic{
+			{Topic: new("orders"), AuthorizedOperations: describe | orders},
+			{Topic: new("oncegate-skipped.orders"), AuthorizedOperations: describe | skipped},
+		}
+		return resp, nil, raw.(*kmsg.MetadataRequest).IncludeTopicAuthorizedOperations
+	})
+	return broker.ListenAddrs()[0]
+}
+
+// A pattern may match a topic that Oncegate's user only reads. It needs no rights for the conflicts of that one.
+func TestTheRightsThatStallARollout(t *testing.T) {
+	t.Parallel()
+	const read, write = 1 << kmsg.ACLOperationRead, 1 << kmsg.ACLOperationWrite
+	for _, c := range []struct {
+		orders, skipped int32
+		says            string
+	}{
+		{read, 0, ""},
+		{read | write, 0, "may not write to the topic oncegate-skipped.orders"},
+		{read | write, read | write, "may not read the settings of the topic oncegate-skipped.orders"},
+	} {
+		whileRunning(t, func() {
+			wait.Until(t, "the startup probe says: "+c.says, func() bool {
+				var answer strings.Builder
+				hasStarted := clitest.Run(t, []string{"check", "--startup"}, io.Discard, &answer) == 0
+				return hasStarted == (c.says == "") && strings.Contains(answer.String(), c.says)
+			})
+		}, "UPSTREAM_BROKERS="+withRights(t, c.orders, c.skipped), "IDEMPOTENCY_KEYS=ord* json:id enforce")
 	}
 }
 

@@ -31,7 +31,7 @@ func TestSearchesThatFail(t *testing.T) {
 			return kafkalog.Found{}, failure
 		}
 		for range MaxSearches {
-			_, _ = r.Search(t.Context(), c, "orders", find, zap.NewNop())
+			_, _ = r.Search(t.Context(), c, nil, "orders", find, zap.NewNop())
 		}
 		if c.Gone() != givesUp {
 			t.Errorf("%v: gave up: %t", failure, c.Gone())

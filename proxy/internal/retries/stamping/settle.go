@@ -121,7 +121,7 @@ func (s *Step) settleFailed(part *writer.Part) {
 	if part.Together && part.Outcome == core.InDoubt && open != nil {
 		s.keepDoubt(st.Place, doubtOf(part, open), part, time.Now())
 	}
-	if part.Together && part.Attempt != nil && open != nil { // otherwise the later parts go on, and overtake it
+	if part.Together && part.Attempt != nil && open != nil { // otherwise the writer has gone on
 		s.cfg.Receipts.KeepAttempt(open, part.Attempt)
 	}
 	if part.Origin != core.Filtered || part.Together { // the filter's own errors are about the client's sequence numbers
