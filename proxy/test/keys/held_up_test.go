@@ -15,6 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // slowNetwork holds up Produce requests, and breaks their connections.
@@ -142,6 +143,19 @@ func TestOnlyAWholeRetrySendsAnAttemptAgain(t *testing.T) {
 			Expect(t, "log", n.Values(t), log)
 		})
 	}
+}
+
+// The store has lost the claim of the failed batch, so another Oncegate has stored its id in another slot.
+func TestAnAttemptIsNotSentAgainAfterTheStoreHasLostIt(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	n := newSlowNetwork(t, Sharing(t, server))
+	n.fail(t, rows("j=x i=y#1"))
+	n.lose()
+	server.Do(t, "flushall")
+	write(t, podOn(t, n.Broker, Sharing(t, server)), "i=y#1")
+	write(t, n.Rig, "j=x i=y#1")
+	Expect(t, "log", n.Values(t), "yx")
 }
 
 // Without the right to read, nobody would see that the first attempt is stored. So sending it again would cause a duplicate.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"maps"
 	"runtime"
+	"slices"
 	"sync"
 	"weak"
 
 	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/store/redisstore"
 )
 
@@ -77,4 +79,22 @@ func (s *sharedStore) Rivals(ctx context.Context, owner *Batch) func(keys.Key) b
 	hasRival := s.server.Joined(ctx, []keys.Slot{owner.Verdict.Claim.Slot})[0]
 	epoch, _ := redisstore.EpochOf(s.server)
 	return func(keys.Key) bool { return hasRival || epoch.Number != owner.claimedIn }
+}
+
+// WatchClaim returns a function that asks the store whether the ids that a batch writes now are still pending in its slot.
+func (k *Keys) WatchClaim(kb *Batch) func(context.Context) bool {
+	var ids []refill.ID
+	for _, r := range kb.Written() {
+		if r.Key != (keys.Key{}) {
+			ids = append(ids, refill.ID{Key: r.Key})
+		}
+	}
+	slot := kb.Verdict.Claim.Slot
+	isElsewhere := func(h *keys.Held) bool {
+		return h == nil || h.Stored || h.Slot.ProducerID != slot.ProducerID || h.Slot.First != slot.First
+	}
+	return func(ctx context.Context) bool {
+		held, err := k.lookUp(ctx, ids)
+		return err == nil && !slices.ContainsFunc(held, isElsewhere)
+	}
 }

@@ -122,6 +122,8 @@ func (s *Step) settleFailed(part *writer.Part) {
 		s.keepDoubt(st.Place, doubtOf(part, open), part, time.Now())
 	}
 	if part.Together && part.Attempt != nil && open != nil { // otherwise the writer has gone on
+		st.Location.IsClaimed = part.IsClaimed
+		s.cfg.Receipts.SetLocation(open, st.Location)
 		s.cfg.Receipts.KeepAttempt(open, part.Attempt)
 	}
 	if part.Origin != core.Filtered || part.Together { // the filter's own errors are about the client's sequence numbers
