@@ -142,6 +142,19 @@ func TestAReadingGoesOnAfterARestart(t *testing.T) {
 	Expect(t, "repeats", stored(t, r, manyIDs(0, 2500))+stored(t, r, messages(0, "", "x")), 0)
 }
 
+func TestATopicWithoutIDsIsReadOnlyOnce(t *testing.T) {
+	t.Parallel()
+	past, dir := NewRig(t), t.TempDir()
+	stored(t, past, Plain(0, "abc", Recent))
+	first := podOn(t, past.Broker, ByHeader, stateIn(dir), filling)
+	Eventually(t, "the journal begins", func() bool { files, _ := filepath.Glob(filepath.Join(dir, "*.journal")); return len(files) > 0 })
+	awaitWhole(t, first)
+	first.Shutdown(t.Context())
+	fetches := countFetches(past.Broker)
+	awaitWhole(t, podOn(t, past.Broker, ByHeader, stateIn(dir), filling))
+	Expect(t, "reads", fetches.Load(), 0)
+}
+
 // One of its partitions has no ids before, and the other gets a write of its own behind the unread messages.
 func TestARestartMissesNothingThatOthersHaveWritten(t *testing.T) {
 	t.Parallel()

@@ -63,6 +63,8 @@ func TestWritesAwaitOnlyLostIDs(t *testing.T) {
 		{"the same, with many records unread", "UE", true},
 		{"the store has their ids", "Ux", false},
 		{"that does not excuse a loss", "Uclx", true},
+		{"an unused topic has filled half of the store", "Lp", false},
+		{"its last records are unread in a store that is half full", "Up", true},
 		{"a right or room is lacking", "Lf", false},
 		{"a cluster has grown", "Uclg", false},
 	} {
@@ -83,6 +85,8 @@ func TestWritesAwaitOnlyLostIDs(t *testing.T) {
 				g = g.Successor()
 			case 'e', 'E', 'f':
 				g.Fail(epoch, event != 'f', event == 'E')
+			case 'p':
+				g.Park(epoch)
 			case 'x':
 				g.Excuse(epoch)
 			case 'g':

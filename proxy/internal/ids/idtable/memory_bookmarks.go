@@ -50,8 +50,14 @@ func (k *Keys) saveBookmarks(all []filling.State) {
 	k.bookmarks = saved
 	isSaved := k.journal != nil
 	k.mu.Unlock()
-	if hasChanged && isSaved {
-		_ = journal.SaveBookmarks(k.Journal.Dir, saved) // the earlier ones stay true
+	if !hasChanged || !isSaved || journal.SaveBookmarks(k.Journal.Dir, saved) != nil { // the earlier ones stay true
+		return
+	}
+	// They count only beside the times of the rules, and a topic may have had no id so far.
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.journal != nil {
+		k.journal.Begin()
 	}
 }
 
