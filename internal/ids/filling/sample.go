@@ -67,42 +67,6 @@ func (k *Kafka) Sample(ctx context.Context, t *Topic) (s Sample, err error) {
 	return s, nil
 }
 
-// longLag is the number of unread records from which a sample of them is quicker than their reading.
-const longLag = 10 * chunkSize
-
-// excuseLag lets writes go on if the bookmarks are only behind, as after a time with a release that does not fill, or under a read
-// quota. A store loses its newest entries, and then says so once an Oncegate notices. So two samples show that it has not gone back.
-func (r *round) excuseLag(ctx context.Context, behind []*partition, bookmarks []int64) {
-	lag := func(p *partition) int64 { return p.end - bookmarks[p.index] }
-	p := slices.MaxFunc(behind, func(a, b *partition) int { return cmp.Compare(lag(a), lag(b)) })
-	var isDue bool
-	r.update(func() { isDue = r.gap.IsUnsure() && r.total >= longLag && !r.hasSampled })
-	if !isDue {
-		return
-	}
-	r.hasSampled = true
-	learner := refill.Learner{Window: r.Window - r.Window/50}
-	var oldest, newest refill.Chunk
-	err := r.kafka().at(ctx, r.Name, p.leader, func(log *kafkalog.Reader) error {
-		log.Index = p.index
-		from := bookmarks[p.index]
-		if err := r.sample(ctx, log, &learner, &oldest, from, min(from+sampledRecords, p.end)); err != nil {
-			return err
-		}
-		return r.sample(ctx, log, &learner, &newest, max(from, p.end-sampledRecords), p.end)
-	})
-	if err != nil || len(newest.IDs) == 0 { // the reading reports the error
-		return
-	}
-	if len(oldest.IDs) == 0 { // the bookmark lies before the window
-		oldest.IDs = append(oldest.IDs, newest.IDs[0])
-		oldest.IDs[0].At = now() - r.Window
-	}
-	if hasKept, _ := r.index.HasKept(ctx, append(oldest.IDs, newest.IDs...)); hasKept {
-		r.update(func() { r.gap.Excuse(r.epoch) })
-	}
-}
-
 // sample adds the ids between two offsets to a chunk, as far as one Fetch brings them.
 func (t *Topic) sample(ctx context.Context, log *kafkalog.Reader, l *refill.Learner, c *refill.Chunk, from, to int64) error {
 	var failure error
