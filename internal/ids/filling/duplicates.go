@@ -20,7 +20,7 @@ func (r *round) noteDuplicates(ctx context.Context, c *refill.Chunk) error {
 	var mayBeLost bool
 	r.update(func() { known, mayBeLost = r.findings, r.gap.MayHaveDoubled(r.Terms) })
 	// After a log has gone back, the store has the place of a lost message, which is then put back.
-	if r.Observes || mayBeLost || now()-known.WentBackAt < r.Window || now()-known.DuplicateAt < duplicatesEach {
+	if r.Observes || r.valuesAreOld || mayBeLost || now()-known.WentBackAt < r.Window || now()-known.DuplicateAt < duplicatesEach {
 		return nil
 	}
 	lastLook := now()
@@ -28,7 +28,7 @@ func (r *round) noteDuplicates(ctx context.Context, c *refill.Chunk) error {
 		lastLook -= pace.IdlePause
 	}
 	id, mayBeConflict := c.Duplicate(r.Terms, lastLook)
-	if id == nil {
+	if id == nil || mayBeConflict && r.closesGap { // the dead letters may have been deleted since
 		return nil
 	}
 	if mayBeConflict && r.Letters != "" { // without that topic, no conflict was kept that could be put back

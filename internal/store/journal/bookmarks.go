@@ -2,6 +2,8 @@ package journal
 
 import (
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
@@ -13,16 +15,21 @@ type Bookmarks struct {
 	// WholeSince is the keys.Share.Whole of the topic's rule. A loss of ids changes that, and so makes the offsets void.
 	WholeSince int64 `json:"whole_since"`
 	AwaitsLost bool  `json:"awaits_lost"` // writes wait for the rest
+	Window     int64 `json:"window"`      // of the rule; the offsets also hold for a shorter one
+	LacksUntil int64 `json:"lacks_until"` // ids that were stored up to then could not be read
 }
 
 const bookmarksFile = "bookmarks.json"
 
-// LoadBookmarks returns what SaveBookmarks has last got, or nothing if that can't be read.
+// LoadBookmarks returns what SaveBookmarks has last got. That is nil if it was never called, and empty if the file is damaged.
 func LoadBookmarks(dir string) map[string]Bookmarks {
-	var all map[string]Bookmarks
+	all := make(map[string]Bookmarks)
 	text, err := os.ReadFile(filepath.Join(dir, bookmarksFile))
-	if err != nil || json.Unmarshal(text, &all) != nil {
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
+	}
+	if err != nil || json.Unmarshal(text, &all) != nil {
+		return map[string]Bookmarks{}
 	}
 	return all
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/store/journal"
@@ -171,6 +172,30 @@ func TestARestartMissesNothingThatOthersHaveWritten(t *testing.T) {
 	r.Logged(t, notice.StoredTwice.Text)
 	Eventually(t, "all is read", func() bool { return r.KeyStats().Stored >= 4 })
 	Expect(t, "repeats", stored(t, r, messages(2, "", "a b own")), 0)
+}
+
+// The topic leaves a rule with a wrong id, for one that is whole thanks to its other topics.
+func TestATopicThatJoinsAWholeRuleIsRead(t *testing.T) {
+	t.Parallel()
+	right := proxy.Rule{Topics: "*", By: records.ByParts, Parts: "header:id"}
+	r := NewRig(t, Ruled(proxy.Rule{Parts: "header:wrong"}, right), filling)
+	stored(t, r, manyIDs(0, 3))
+	Eventually(t, "the second rule is whole", func() bool { rule := r.RuleStates()[1]; return rule.Whole == rule.Window })
+	r.SetKeyRules([]proxy.Rule{right})
+	Expect(t, "repeats", stored(t, r, manyIDs(0, 3)), 0)
+}
+
+func TestAShorterWindowKeepsTheBookmarks(t *testing.T) {
+	t.Parallel()
+	past, dir := NewRig(t), t.TempDir()
+	first := podOn(t, past.Broker, ByHeader, stateIn(dir), filling)
+	stored(t, first, messages(0, "", "own"))
+	awaitWhole(t, first)
+	Eventually(t, "the bookmarks are saved", func() bool { return len(journal.LoadBookmarks(dir)) > 0 })
+	first.Shutdown(t.Context())
+	stored(t, past, manyIDs(0, 3))
+	r := podOn(t, past.Broker, ByHeader, stateIn(dir), filling, func(c *proxy.Config) { c.Keys.Window /= 2 })
+	Expect(t, "repeats", stored(t, r, manyIDs(0, 3)), 0)
 }
 
 // A release that does not fill has run in between, so the bookmarks are far behind. In the control, the store has gone back to them.

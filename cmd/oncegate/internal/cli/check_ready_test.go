@@ -123,7 +123,8 @@ func TestCheckBesideARunningOncegate(t *testing.T) {
 	t.Parallel()
 	clitest.Cluster(t)
 	dir := t.TempDir()
-	clitest.SetWithPorts(t, "STATE_DIR="+dir, "IDEMPOTENCY_KEYS=orders header:id enforce")
+	// With filling, the running Oncegate would change STATE_DIR itself.
+	clitest.SetWithPorts(t, "STATE_DIR="+dir, "IDEMPOTENCY_KEYS=orders header:id enforce", "IDEMPOTENCY_REBUILD=off")
 	clitest.StartProxy(t)
 	admin, before := clitest.Environ(t).Get("ADMIN_ADDRESS"), listing(t, dir)
 	if r := checkJSON(t); !r.Ready || strings.Contains(faultsOf(r), "an Oncegate runs with this") {

@@ -28,7 +28,7 @@ type span struct{ from, to int64 }
 
 // nameOfBookmarks names a topic's journal.Bookmarks.
 func nameOfBookmarks(t *filling.Topic) string {
-	return fmt.Sprintf("%x:%x:%x:%d", t.ID, t.Rule, t.Identity, t.Window)
+	return fmt.Sprintf("%x:%x:%x", t.ID, t.Rule, t.Identity)
 }
 
 // saveBookmarks keeps the bookmarks for a changed rule, and for the next process. Only the filler's goroutine calls it.
@@ -40,7 +40,11 @@ func (k *Keys) saveBookmarks(all []filling.State) {
 		if x == nil || x.topic != t.Topic || share == nil || x.beginsAtEnd {
 			continue
 		}
-		b := journal.Bookmarks{Offsets: x.offsets(), WholeSince: share.Whole(), AwaitsLost: t.MayBeLost}
+		b := journal.Bookmarks{Offsets: x.offsets(), WholeSince: share.Whole(), AwaitsLost: t.MayBeLost, Window: t.Window}
+		b.LacksUntil = t.LacksUntil
+		for _, p := range x.partitions {
+			b.LacksUntil = max(b.LacksUntil, p.lack.Until)
+		}
 		if t.IsWhole && share.Whole() <= startOf(t.Window, time.Now().UnixMilli()) { // that time moves on as ids end
 			b.WholeSince = 0
 		}
