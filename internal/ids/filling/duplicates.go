@@ -28,10 +28,13 @@ func (r *round) noteDuplicates(ctx context.Context, c *refill.Chunk) error {
 		lastLook -= pace.IdlePause
 	}
 	id, mayBeConflict := c.Duplicate(r.Terms, lastLook)
-	if id == nil || mayBeConflict && r.closesGap { // the dead letters may have been deleted since
+	if id == nil {
 		return nil
 	}
 	if mayBeConflict && r.Letters != "" { // without that topic, no conflict was kept that could be put back
+		if r.closesGap { // that topic may have been deleted since
+			return nil
+		}
 		if letters, err := r.filler.kafka.IDOf(ctx, r.Letters); err != nil || letters != [16]byte{} {
 			return nil
 		}
