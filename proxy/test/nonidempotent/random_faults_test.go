@@ -40,7 +40,8 @@ func TestSuccessesAreStored_Slow(t *testing.T) {
 	for i := range uint64(6) {
 		clients.Go(func() {
 			s := stormy{Dice: dice.Fixed(10 + i), told: told.add}
-			for range 25 {
+			// How many retries the faults cause depends on timing, so the clients go on until there are enough.
+			for n := 0; n < 25 || n < 100 && r.Stats().RecordsLeftOut.Load() < 50; n++ {
 				s.connect(r.Dial(t))
 			}
 		})
