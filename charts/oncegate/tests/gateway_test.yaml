@@ -191,14 +191,20 @@ tests:
       - equal:
           path: spec.strategy
           value: {type: Recreate}
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: {name: IDEMPOTENCY_REBUILD, value: "on"}
 
-  - it: replaces one pod at a time while it only observes keys
+  - it: has the same pods while it only observes keys, and replaces one at a time
     template: gateway/deployment.yaml
     set:
       gateway.idempotencyKeys: ["payments-* header:idempotency-key observe"]
     asserts:
       - exists:
           path: spec.strategy.rollingUpdate
+      - contains:
+          path: spec.template.spec.containers[0].env
+          content: {name: IDEMPOTENCY_REBUILD, value: "on"}
 
   - it: takes rules with parts and options
     template: gateway/keys.yaml
@@ -230,6 +236,9 @@ tests:
     asserts:
       - exists:
           path: spec.strategy.rollingUpdate
+      - notContains:
+          path: spec.template.spec.containers[0].env
+          content: {name: IDEMPOTENCY_REBUILD, value: "on"}
 
   - it: runs without rights that it does not need
     template: gateway/deployment.yaml
