@@ -17,6 +17,7 @@ type Switch struct {
 	target string
 	open   atomic.Int32
 	off    func()
+	hangUp func()
 }
 
 // NewSwitch runs a tap that is on, until the test ends. addr must stay free while it is off; see kafka.Ports.
@@ -35,6 +36,7 @@ func (s *Switch) On() {
 		s.tb.Fatal(err)
 	}
 	running, stop := context.WithCancel(context.Background())
+	s.hangUp = stop
 	var work sync.WaitGroup
 	work.Go(func() {
 		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
@@ -52,6 +54,9 @@ func (s *Switch) join(running context.Context, client net.Conn) {
 	s.open.Add(1)
 	defer s.open.Add(-1)
 	defer client.Close()
+	if running.Err() != nil {
+		return
+	}
 	defer context.AfterFunc(running, func() { client.Close() })()
 	if server, err := net.Dial("tcp", s.target); err == nil {
 		Join(client, server)
@@ -60,6 +65,9 @@ func (s *Switch) join(running context.Context, client net.Conn) {
 
 // Off closes the port, and then its connections.
 func (s *Switch) Off() { s.off() }
+
+// HangUp makes the tap look like a TCP proxy whose server is down, until Off. Its connections end, and it closes new ones.
+func (s *Switch) HangUp() { s.hangUp() }
 
 // Connections returns how many connections are open.
 func (s *Switch) Connections() int { return int(s.open.Load()) }

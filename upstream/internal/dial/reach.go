@@ -25,6 +25,8 @@ type failure struct {
 	// later is set if connecting worked, but a later step failed.
 	later bool
 	isTLS bool // TCP has worked, but TLS has not
+	// hangsUp is set after ErrHangsUp. Only Knocked changes such a failure, since the connections of others open as usual.
+	hangsUp bool
 }
 
 // NewReach returns a Reach that knows of no failure.
@@ -36,22 +38,22 @@ func (r *Reach) Connected(addr string, err error) {
 	before, failed := r.failing[addr]
 	r.mu.Unlock()
 	if err != nil || failed && !before.later {
-		r.note(addr, err, false)
+		r.note(addr, err, byConnecting)
 	}
 }
 
-// Knocked records whether a TCP connection to addr was opened. A success says nothing of TLS.
+// Knocked records the result of Knock. A success says nothing of certificates or the login.
 func (r *Reach) Knocked(addr string, err error) {
 	r.mu.Lock()
 	before := r.failing[addr]
 	r.mu.Unlock()
-	if err != nil || !before.isTLS {
-		r.Connected(addr, err)
+	if err != nil || before.hangsUp || !before.isTLS && !before.later {
+		r.note(addr, err, byKnock)
 	}
 }
 
 // Probed records whether the broker at addr answers requests.
-func (r *Reach) Probed(addr string, err error) { r.note(addr, err, IsAfterConnecting(err)) }
+func (r *Reach) Probed(addr string, err error) { r.note(addr, err, byProbe) }
 
 // IsAfterConnecting reports whether a dial has failed at a step after TLS.
 func IsAfterConnecting(err error) bool {
@@ -59,14 +61,32 @@ func IsAfterConnecting(err error) bool {
 	return errors.As(err, &e) && (e.Step == StepSASL || e.Step == StepRequest)
 }
 
-func (r *Reach) note(addr string, err error, later bool) {
+// source is the kind of attempt that a result comes from.
+type source int
+
+const (
+	byConnecting source = iota
+	byProbe
+	byKnock
+)
+
+func (r *Reach) note(addr string, err error, from source) {
 	r.mu.Lock()
 	before, failed := r.failing[addr]
+	if before.hangsUp && from != byKnock {
+		r.mu.Unlock()
+		return
+	}
 	if err == nil {
 		delete(r.failing, addr)
 	} else {
 		e, _ := errors.AsType[*Error](err)
-		r.failing[addr] = failure{reason: err.Error(), later: later, isTLS: e != nil && e.Step == StepTLS}
+		r.failing[addr] = failure{
+			reason:  err.Error(),
+			later:   from == byProbe && IsAfterConnecting(err),
+			isTLS:   e != nil && e.Step == StepTLS,
+			hangsUp: errors.Is(err, ErrHangsUp),
+		}
 	}
 	r.mu.Unlock()
 	switch {

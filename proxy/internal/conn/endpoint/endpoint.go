@@ -123,7 +123,13 @@ func (e *Endpoint) Dial(ctx context.Context) (conn net.Conn, ends time.Time, err
 // DialAhead calls Dial, and writes some requests without waiting for the cluster id. That saves a round trip. The
 // requests must be harmless, since several brokers may get them, also of another cluster.
 func (e *Endpoint) DialAhead(ctx context.Context, requests []byte) (conn net.Conn, ends time.Time, err error) {
-	dial := func(ctx context.Context, addr string) (net.Conn, error) { return e.dialAddr(ctx, addr, requests) }
+	dial := func(ctx context.Context, addr string) (net.Conn, error) {
+		conn, err := e.dialAddr(ctx, addr, requests)
+		if err != nil && ctx.Err() == nil {
+			e.kafka.OnFailure(addr)
+		}
+		return conn, err
+	}
 	switch addr := e.Addr(); {
 	case e.Node >= 0:
 		conn, err = dial(ctx, addr)

@@ -18,8 +18,9 @@ type Kafka struct {
 	Cluster   *upstream.Cluster
 	Bootstrap []string
 	Log       *zap.Logger
-	// OnUse gets each address that a client uses. It may only be set before the first client comes.
-	OnUse func(addr string)
+	// OnUse gets each address that a client uses, and OnFailure each one that a client could not be connected to. They may
+	// only be set before the first client comes.
+	OnUse, OnFailure func(addr string)
 
 	topics   atomic.Pointer[topics.Table]
 	standbys standbys
@@ -29,7 +30,9 @@ type Kafka struct {
 
 // NewKafka returns a cluster of which no topic is known yet.
 func NewKafka(dialer *upstream.Dialer, cluster *upstream.Cluster, bootstrap []string, log *zap.Logger) *Kafka {
-	k := &Kafka{Dialer: dialer, Cluster: cluster, Bootstrap: bootstrap, Log: log, OnUse: func(string) {}}
+	k := &Kafka{Dialer: dialer, Cluster: cluster, Bootstrap: bootstrap, Log: log}
+	k.OnUse = func(string) {}
+	k.OnFailure = func(string) {}
 	k.topics.Store(topics.New())
 	return k
 }

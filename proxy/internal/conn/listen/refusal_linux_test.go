@@ -155,10 +155,56 @@ func TestAFailedLoginClosesNoPort(t *testing.T) {
 	}
 }
 
+func asGateway(c *proxy.Config) {
+	c.Listen, c.AdvertisedHost = "0.0.0.0"+c.Listen[len("127.0.0.1"):], "127.0.0.1"
+}
+
+func TestAGatewaysPortRefusesWhileItsBrokerIsDown(t *testing.T) {
+	t.Parallel()
+	r := newMortalRig(t, NewBroker(t, kfake.NumBrokers(3)), upstream.SASL{}, asGateway)
+	r.use(t, 1)
+	r.brokers[1].Off()
+	Eventually(t, "the port refuses", func() bool { return refuses(r.addrOf(1)) })
+	Expect(t, "the port of another broker refuses", refuses(r.addrOf(2)), false)
+	_, err := r.Unreachable()
+	Expect(t, "what would keep the pod from being ready", err, nil)
+
+	r.brokers[1].On()
+	Eventually(t, "the port accepts", func() bool { return !refuses(r.addrOf(1)) })
+	r.use(t, 1)
+}
+
+func TestAPortRefusesWhileAProxyHangsUpForItsBroker(t *testing.T) {
+	t.Parallel()
+	broker := NewBroker(t, kfake.NumBrokers(3), kfake.EnableSASL(), kfake.Superuser("PLAIN", "oncegate", "secret"))
+	r := newMortalRig(t, broker, upstream.SASL{Mechanism: upstream.Plain, User: "oncegate", Password: upstream.FixedSecret("secret")})
+	r.use(t, 1)
+	r.brokers[1].HangUp()
+	Eventually(t, "the port of a broker with an idle client refuses", func() bool { return refuses(r.addrOf(1)) })
+	r.awaitTrouble(t, 1, true)
+
+	r.brokers[2].HangUp()
+	if first, err := net.Dial("tcp", r.addrOf(2)); err == nil {
+		defer first.Close()
+		first.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1))
+	}
+	Eventually(t, "the port of an unused broker refuses after its first client", func() bool { return refuses(r.addrOf(2)) })
+	Expect(t, "the bootstrap port refuses", refuses(r.Bootstrap()), false)
+
+	r.brokers[0].HangUp()
+	Eventually(t, "the bootstrap port refuses", func() bool { return refuses(r.Bootstrap()) })
+
+	r.brokers[1].Off()
+	r.brokers[1].On()
+	Eventually(t, "the port accepts", func() bool { return !refuses(r.addrOf(1)) })
+	r.awaitTrouble(t, 1, false)
+	r.use(t, 1)
+}
+
 func TestSomePortsNeverRefuse(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*proxy.Config){
-		"a gateway":    func(c *proxy.Config) { c.Listen, c.AdvertisedHost = "0.0.0.0"+c.Listen[len("127.0.0.1"):], "127.0.0.1" },
+		"a gateway":    asGateway,
 		"the redirect": func(c *proxy.Config) { c.Redirected = true },
 		"port 0":       func(c *proxy.Config) { c.Listen = "127.0.0.1:0" },
 	} {
@@ -170,7 +216,7 @@ func TestSomePortsNeverRefuse(t *testing.T) {
 			c.Send(kmsg.NewPtrApiVersionsRequest())
 			c.MustBeClosed()
 			Expect(t, "the bootstrap port refuses", refuses(r.Bootstrap()), false)
-			Expect(t, "the broker's port refuses", refuses(r.addrOf(0)), name == "port 0")
+			Expect(t, "the broker's port refuses", refuses(r.addrOf(0)), name != "the redirect")
 		})
 	}
 }

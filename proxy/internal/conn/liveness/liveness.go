@@ -1,12 +1,13 @@
 // Package liveness finds out which brokers the network lets Oncegate connect to. Package reach decides, and this one holds
 // the connections.
 //
-// A watch is a bare TCP connection. It has no TLS and no login, and sends nothing. So it costs a broker no request, and a
-// wrong password or certificate can't make a broker look dead.
+// A watch asks for ApiVersions once, and then sends nothing. It has no login, so a wrong password can't make a broker look
+// dead.
 package liveness
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"slices"
@@ -14,12 +15,14 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/proxy/internal/conn/liveness/reach"
+	"github.com/oncegate/oncegate/upstream"
 )
 
 // Config configures a Monitor.
 type Config struct {
 	Bootstrap []string
-	// Connect opens a TCP connection. Its result must reach NoteAttempt, like that of any other attempt.
+	// Connect opens a watch, and may fail with upstream.ErrHangsUp. The result of its TCP connection must reach NoteAttempt,
+	// like that of any other attempt.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
 	// Changed is called when an address has gone down, and when it is back. It may be called concurrently, so only the
 	// Monitor knows which call is the newest.
@@ -80,8 +83,14 @@ func (m *Monitor) NoteAttempt(addr string, began time.Time, err error) {
 		}
 		return m.table.Failed(addr, m.at(began), now)
 	})
-	if hasChanged && m.ctx.Err() == nil {
-		m.cfg.Changed(addr, err != nil)
+	if hasChanged {
+		m.report(addr, err != nil)
+	}
+}
+
+func (m *Monitor) report(addr string, isDown bool) {
+	if m.ctx.Err() == nil {
+		m.cfg.Changed(addr, isDown)
 	}
 }
 
@@ -98,6 +107,11 @@ func (m *Monitor) Use(addr string) {
 	m.change(func(int64) bool { return m.table.Used(addr) })
 }
 
+// Suspect makes the monitor find out whether an address is down.
+func (m *Monitor) Suspect(addr string) {
+	m.change(func(now int64) bool { return m.table.Suspect(addr, now) })
+}
+
 // Doubt makes the monitor find out whether any broker can still be reached.
 func (m *Monitor) Doubt() {
 	m.change(func(now int64) bool {
@@ -106,7 +120,7 @@ func (m *Monitor) Doubt() {
 	})
 }
 
-// IsDown reports whether the last attempt to connect to an address has failed.
+// IsDown reports whether the last attempt to connect to an address has failed, or the address hangs up.
 func (m *Monitor) IsDown(addr string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -171,11 +185,22 @@ func (m *Monitor) plan() (wait time.Duration, isDue bool) {
 
 // watch connects to an address, and waits until the connection ends, or ctx does.
 func (m *Monitor) watch(ctx context.Context, addr string) {
-	if conn, err := m.cfg.Connect(ctx, addr); err == nil {
+	conn, err := m.cfg.Connect(ctx, addr)
+	switch {
+	case errors.Is(err, upstream.ErrHangsUp):
+		hasGoneDown := m.change(func(now int64) bool { return m.table.HungUp(addr, now) })
+		if hasGoneDown {
+			m.report(addr, true)
+		}
+	case err == nil:
+		isBack := false
 		m.change(func(now int64) bool {
-			m.table.Opened(addr, now)
+			isBack = m.table.Opened(addr, now)
 			return true
 		})
+		if isBack {
+			m.report(addr, false)
+		}
 		context.AfterFunc(ctx, func() { conn.Close() })
 		io.CopyN(io.Discard, conn, 1) // a broker sends nothing unasked
 	}

@@ -4,6 +4,9 @@
 // its clients, they make no more attempts. So Oncegate makes its own, called watches. To notice that a broker dies while
 // its clients are idle, the watch of a broker that a client has used stays open.
 //
+// A TCP proxy accepts connections while its broker is down, and closes them. So an address is also down if it has hung up on
+// a watch. Then only a watch can show that it is back.
+//
 // All times are nanoseconds, and above zero.
 package reach
 
@@ -41,6 +44,7 @@ type address struct {
 	downSince  int64 // 0 if the last attempt has succeeded, or if there was none
 	reachedAt  int64
 	doubtUntil int64
+	hangsUp    bool // it has closed a watch without an answer, and none has opened since
 
 	isWatched bool  // a watch connects, or is open
 	openedAt  int64 // 0 unless it is open
@@ -98,7 +102,7 @@ func (t *Table) Used(name string) bool {
 // Reached records a successful attempt. It reports whether the address was down.
 func (t *Table) Reached(name string, now int64) (wasDown bool) {
 	a := t.find(name)
-	if a == nil {
+	if a == nil || a.hangsUp {
 		return false
 	}
 	a.reachedAt = now
@@ -124,6 +128,27 @@ func (t *Table) Failed(name string, began, now int64) (isNews bool) {
 	return isNews
 }
 
+// HungUp records that an address has closed a watch without an answer. It reports whether the address was not down before.
+func (t *Table) HungUp(name string, now int64) (isNews bool) {
+	a := t.find(name)
+	if a == nil {
+		return false
+	}
+	a.hangsUp = true
+	return t.Failed(name, now, now)
+}
+
+// Suspect watches an address for a moment, since a client's connection to it has failed. Only a watch can tell a proxy
+// without its broker from a wrong password. Suspect reports whether that is news.
+func (t *Table) Suspect(name string, now int64) bool {
+	a := t.find(name)
+	if a == nil || a.downSince != 0 {
+		return false
+	}
+	a.doubtUntil = now + doubtTime
+	return true
+}
+
 // Doubt finds out whether any broker can still be reached, unless an open watch shows it. It begins with the address that
 // was reached last. If that one is down, Failed goes on with the next.
 func (t *Table) Doubt(now int64) {
@@ -142,11 +167,18 @@ func (t *Table) Doubt(now int64) {
 	}
 }
 
-// Opened records that a watch has connected.
-func (t *Table) Opened(name string, now int64) {
-	if a := t.find(name); a != nil {
-		a.openedAt = now
+// Opened records that a watch has connected. It reports whether that has brought the address back.
+func (t *Table) Opened(name string, now int64) (isBack bool) {
+	a := t.find(name)
+	if a == nil {
+		return false
 	}
+	a.openedAt = now
+	if !a.hangsUp {
+		return false
+	}
+	a.hangsUp = false
+	return t.Reached(name, now)
 }
 
 // Ended records that a watch has failed to connect, or that its connection has ended.
@@ -191,7 +223,7 @@ func (t *Table) Plan(now int64) (watched []string, next int64) {
 	isAllDown := t.IsAllDown()
 	for _, a := range t.all {
 		isDown := a.downSince != 0
-		refusesClients := isDown && (a.isBroker || isAllDown)
+		awaitsReturn := isDown && (a.isBroker || isAllDown || a.hangsUp) // no other attempt would show it
 		isDoubted := !isDown && now < a.doubtUntil
 		staysOpen := isDoubted || !isDown && a.isUsed && a.isBroker
 		if isDoubted {
@@ -201,7 +233,7 @@ func (t *Table) Plan(now int64) (watched []string, next int64) {
 		case a.openedAt != 0 && !staysOpen: // if the address is down, the connection may be dead without a sign
 		case a.isWatched:
 			watched = append(watched, a.name)
-		case !refusesClients && !staysOpen:
+		case !awaitsReturn && !staysOpen:
 		case now < a.notBefore:
 			wakeAt(a.notBefore)
 		default:
@@ -212,7 +244,7 @@ func (t *Table) Plan(now int64) (watched []string, next int64) {
 	return watched, next
 }
 
-// IsDown reports whether the last attempt to connect to an address has failed.
+// IsDown reports whether the last attempt to connect to an address has failed, or the address hangs up.
 func (t *Table) IsDown(name string) bool {
 	a := t.find(name)
 	return a != nil && a.downSince != 0

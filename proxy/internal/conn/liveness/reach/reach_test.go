@@ -12,6 +12,7 @@ type world struct {
 	t        *testing.T
 	now      int64
 	isDead   map[string]bool
+	isProxy  bool             // a dead address accepts connections, and closes them
 	lifetime int64            // after which the other side closes a connection; 0 for never
 	open     map[string]int64 // since when
 	attempts map[string]int
@@ -58,6 +59,12 @@ func (w *world) step() (next int64, isBusy bool) {
 		}
 		isBusy = true
 		w.attempts[name]++
+		if w.isDead[name] && w.isProxy {
+			w.Reached(name, w.now)
+			w.HungUp(name, w.now)
+			w.Ended(name, w.now)
+			continue
+		}
 		if w.isDead[name] {
 			w.Failed(name, w.now, w.now)
 			w.Ended(name, w.now)
@@ -248,4 +255,34 @@ func TestASteadyWatchIsReplacedAtOnce(t *testing.T) {
 	w.run(20 * w.lifetime)
 	w.expect("", false, "a")
 	w.expectAttempts("a", 21, 21)
+}
+
+func TestOnlyAWatchBringsBackAnAddressThatHangsUp(t *testing.T) {
+	w := newWorld(t)
+	w.isProxy = true
+	w.Used("b")
+	w.run(second)
+	w.kill("kafka", "b")
+	w.run(100 * second)
+	w.Reached("b", w.now) // a writer's connection
+	w.expect("b", false)
+	w.expectAttempts("b", 50, 100)
+	w.expectAttempts("kafka", 10, 25)
+	clear(w.isDead)
+	w.run(aliasPause * 3 / 2)
+	w.expect("", false, "b")
+	if w.IsDown("kafka") {
+		t.Error("the bootstrap address stays down")
+	}
+}
+
+func TestASuspectedAddressIsWatchedForAMoment(t *testing.T) {
+	w := newWorld(t)
+	w.isProxy = true
+	w.kill("b")
+	w.Suspect("a", w.now)
+	w.Suspect("b", w.now)
+	w.run(100 * second)
+	w.expect("b", false)
+	w.expectAttempts("a", 1, 1)
 }
