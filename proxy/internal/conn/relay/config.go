@@ -31,7 +31,8 @@ type Config struct {
 	Jitter                func(time.Duration) time.Duration
 	Neighbour             func(net.Conn) (peer.End, bool) // see peer.Neighbour
 
-	// Crowd is the number of open connections from which a first request has to come within FrameTimeout.
+	AwaitFirstRequest, KeepIdleLoopback bool
+	// Crowd is the number of open connections from which these two no longer hold.
 	Crowd int64
 
 	Budget *budget.Budget // memory for requests in flight

@@ -81,3 +81,29 @@ func TestSilentConnectionWaitsUnlessManyAreOpen(t *testing.T) {
 		late.Ask(kmsg.NewPtrApiVersionsRequest())
 	})
 }
+
+// kafka-go's Conn never connects again, and its broker may allow a long pause.
+func TestIdleConnectionOnLoopbackStaysUnlessManyAreOpen(t *testing.T) {
+	t.Parallel()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig(func(c *proxy.Config) {
+			c.AwaitFirstRequest, c.KeepIdleLoopback = true, true
+			c.MaxConnections, c.MaxIdle = 9, time.Minute
+		})
+		versions := kmsg.NewPtrApiVersionsRequest()
+		paused, silent, idle := r.Dial(t), r.Dial(t), r.Dial(t)
+		paused.Ask(versions)
+		idle.Ask(versions)
+		time.Sleep(3 * r.Config.MaxIdle)
+		for _, c := range []*Client{paused, silent, idle} {
+			c.Conn.SetDeadline(time.Time{})
+		}
+		paused.Ask(versions)
+		silent.Ask(versions)
+
+		r.Dial(t).Ask(versions)
+		r.Dial(t).Ask(versions)
+		idle.MustBeClosed()
+		paused.Ask(versions)
+	})
+}

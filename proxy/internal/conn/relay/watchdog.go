@@ -1,5 +1,7 @@
 package relay
 
+import "github.com/oncegate/oncegate/internal/socket/peer"
+
 // Watch must be called once a second. It closes connections that are idle or block others, and frees the
 // memory of answered requests. budgetAwaited says whether other sessions wait for Config.Budget, and
 // roomAwaited says the same for Config.Room.
@@ -108,16 +110,25 @@ type quiet struct {
 //
 // Some clients connect long before their first request, and never connect again. A broker waits for them as for any idle
 // client. But a flood of such connections must not lock others out, so they get less time once many are open.
+//
+// Some clients also never connect again after a pause, and their brokers may allow a longer one than MaxIdle. On loopback,
+// the kernel ends the connection of a client that has died. So there, it may stay until connections run short.
 func (s *Session) isIdle(now int64) bool {
 	if s.reads == 0 || s.reads != s.quiet.reads || s.pending.size > 0 || s.serving {
 		s.quiet = quiet{s.reads, now}
 	}
 	limit := s.cfg.MaxIdle
-	if s.reads == 1 && s.cfg.Stats.Connections.Load() >= s.cfg.Crowd {
+	switch {
+	case s.reads == 1 && (!s.cfg.AwaitFirstRequest || s.isCrowded()):
 		limit = min(limit, s.cfg.FrameTimeout)
+	case s.cfg.KeepIdleLoopback && s.client.Host == peer.Loopback && !s.isCrowded():
+		return false
 	}
 	return limit > 0 && now-s.quiet.since > int64(limit)
 }
+
+// isCrowded reports whether connections run short.
+func (s *Session) isCrowded() bool { return s.cfg.Stats.Connections.Load() >= s.cfg.Crowd }
 
 // hasStaleMetadata reports whether the session has to end, since it may lead to another broker than its
 // client thinks. It also returns true if the session came through a spare listener that has closed since.
