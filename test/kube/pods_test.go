@@ -141,7 +141,7 @@ func ownKeys(t *testing.T) {
 	}
 	const text = "uses port 9191"
 	warnings.taken()
-	own := annotated("plain", "own", "env.IDEMPOTENCY_KEYS", rule, "env.IDEMPOTENCY_STORE", "memory")
+	own := annotated("plain", "own", "env.IDEMPOTENCY_KEYS", rule, "env.IDEMPOTENCY_STORE", "memory", "env.ADMIN_ADDRESS", ":9191")
 	own.Spec.Containers[0].Ports = []corev1.ContainerPort{{ContainerPort: 9191}}
 	create(t, own)
 	if !warned(text) {

@@ -17,7 +17,7 @@ func TestWarningsAreLogged(t *testing.T) {
 	i := &injector{sidecar: sidecarOf(t, small), log: zap.New(core)}
 	for _, port := range []string{"8080", "9191"} {
 		body := `{"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "request": {"uid": "1", "namespace": "pay", "object": {
-			"metadata": {"generateName": "shop-5d4f-", "annotations": {"oncegate.io/upstream-brokers": "kafka:9092"}},
+			"metadata": {"generateName": "shop-5d4f-", "annotations": {"oncegate.io/upstream-brokers": "kafka:9092", "oncegate.io/env.ADMIN_ADDRESS": ":9191"}},
 			"spec": {"containers": [{"name": "app", "ports": [{"containerPort": ` + port + `}]}]}}}}`
 		i.handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/pods-of-namespace", strings.NewReader(body)))
 	}

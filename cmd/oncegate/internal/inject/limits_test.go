@@ -43,7 +43,8 @@ func TestLargePodsGetSmallResponses(t *testing.T) {
 		{"many settings", numbered(`"oncegate.io/env.UPSTREAM_%d":"x"`, 9000), containers(1), "more than 500"},
 		{"a long setting", `"oncegate.io/env.A` + strings.ToUpper(long) + `":"x"`, containers(1), "is too long"},
 		{"a long value", `"oncegate.io/env.A":"` + strings.Repeat(long, 20) + `"`, containers(1), "that Kubernetes allows"},
-		{"many warnings", variables(1), `{"name":"` + long + `","ports":[` + strings.Repeat(`{"containerPort":9092},`, 1000) + `{}]}`, ""},
+		{"many warnings", `"oncegate.io/env.BROKER_LISTEN_BASE":"10000","oncegate.io/env.BROKER_LISTEN_COUNT":"9000"`, `{"name":"` + long + `","ports":[` + numbered(`{"containerPort":1%04d}`, 1000) + `]}`, ""},
+		{"one variable many times", variables(2), `{"name":"c","env":[` + strings.Repeat(`{"name":"V1"},`, 20_000) + `{}]}`, "would set 20001 variables"},
 	} {
 		r := reviewWith(t, c.annotations, c.containers)
 		if r.Allowed != (c.refusal == "") || !r.Allowed && !strings.Contains(r.Status.Message, c.refusal) {

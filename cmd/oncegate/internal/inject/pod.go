@@ -40,10 +40,15 @@ type container struct {
 	Name          string
 	RestartPolicy string
 	Env           []variable
-	Ports         []struct{ ContainerPort int }
+	Ports         []containerPort
 	Resources     *requirements
 	StartupProbe  *probe
 	LivenessProbe *probe
+}
+
+type containerPort struct {
+	ContainerPort int
+	Protocol      string // "" means TCP
 }
 
 type probe struct {

@@ -36,7 +36,7 @@ func (r *redirection) allows(p *pod) error {
 // containerFor returns the init container that redirects ports to a sidecar. It also gives the
 // sidecar its user.
 func (r *redirection) containerFor(sidecar map[string]any, ports string, settings map[string]string) (map[string]any, error) {
-	_, to, err := addressOf("LISTEN_ADDRESS", settings)
+	_, to, err := addressOf(listenVar, settings)
 	if err != nil {
 		return nil, err
 	}

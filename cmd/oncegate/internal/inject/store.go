@@ -67,7 +67,7 @@ func (p *pod) isClient(settings map[string]string) bool {
 			return true
 		}
 	}
-	_, port, _ := addressOf("LISTEN_ADDRESS", settings)
+	_, port, _ := addressOf(listenVar, settings)
 	hasAddress := func(v variable) bool {
 		return strings.Contains(v.Value, "127.0.0.1:"+strconv.Itoa(port)) || strings.Contains(v.Value, "localhost:"+strconv.Itoa(port))
 	}
