@@ -235,7 +235,7 @@ func TestSecretsDoNotLeak(t *testing.T) {
 		}, nil},
 		{"keytab", false, func(t *testing.T, m *marks) map[string]string {
 			return map[string]string{"UPSTREAM_BROKERS": at(refusing), "UPSTREAM_SASL_MECHANISM": "GSSAPI", "UPSTREAM_SASL_USER": "alice", "UPSTREAM_SASL_KERBEROS_REALM": "TEST",
-				"UPSTREAM_SASL_KERBEROS_CONFIG_FILE": m.file(t, "krb5.conf", "[libdefaults]\n"), "UPSTREAM_SASL_KERBEROS_KEYTAB_FILE": m.file(t, "keytab", "\x05\x02"+m.secret())}
+				"UPSTREAM_SASL_KERBEROS_CONFIG_FILE": m.file(t, "krb5.conf", "[realms]\nTEST = {\n kdc = 127.0.0.1:1\n}\n"), "UPSTREAM_SASL_KERBEROS_KEYTAB_FILE": m.file(t, "keytab", "\x05\x02"+m.secret())}
 		}, nil},
 		{"credential cache", false, func(t *testing.T, m *marks) map[string]string {
 			return map[string]string{"UPSTREAM_BROKERS": at(refusing), "UPSTREAM_SASL_MECHANISM": "GSSAPI", "UPSTREAM_SASL_USER": "alice", "UPSTREAM_SASL_KERBEROS_REALM": "TEST",
