@@ -15,7 +15,7 @@ func TestListBySequence(t *testing.T) {
 		"1/0 0-0, 1/0 2-2, 1/0 0-2": "2<0 4<1",
 		"1/0 0-0, 1/0 0-0, 1/0 0-0": "1<0 2<0",
 	} {
-		list := &listing{places: newDuplicateSpill(inDir(t.TempDir()), 56), spans: make(map[int32][2]int64)} // one fits into memory
+		list := &listing{places: newDuplicateSpill(inDir(t.TempDir()), 64), spans: make(map[int32][2]int64)} // one fits into memory
 		s := &sequenceCheck{found: newFindings(0), list: list, whole: map[int32]bool{0: true}, newer: noOffset}
 		s.found.check(DuplicateBySequence, Gap, OrderBreak)
 		for _, m := range parseLog(t, log) {

@@ -81,7 +81,7 @@ func TestItemsOnDisk(t *testing.T) {
 		}
 		d := digest{
 			rapid.Uint64().Draw(t, "high"), rapid.Uint64().Draw(t, "low"), rapid.Int64().Draw(t, "time"),
-			rapid.Int64().Draw(t, "offset"), rapid.Int32().Draw(t, "partition"), rapid.Uint16().Draw(t, "sum"), rapid.Bool().Draw(t, "transactional"),
+			rapid.Int64().Draw(t, "offset"), rapid.Int32().Draw(t, "partition"), rapid.Bool().Draw(t, "transactional"), rapid.Uint64().Draw(t, "content"),
 		}
 		digests := newDigestSpill(inDir(""), minMemory)
 		b = make([]byte, digests.size)

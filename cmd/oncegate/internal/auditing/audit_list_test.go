@@ -54,10 +54,69 @@ func TestAuditListsDuplicates(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"--list xml": "write csv, or jsonl", "--list csv --json": "write only --list jsonl", "--list csv --suggest": "no effect", "--with-content": "needs --list",
+		"--with-differing": "needs --list",
 	} {
 		if run := clitest.Audit(t, strings.Fields("--brokers "+broker+" --topic payments "+args)...); run.Code != 2 || !strings.Contains(run.Stderr, want) {
 			t.Errorf("%s: %+v", args, run)
 		}
+	}
+}
+
+// A list for refunds must not have the payments that only share an id.
+func TestAuditListsOnlyEqualCopies(t *testing.T) {
+	t.Parallel()
+	broker := clitest.Broker(t, "payments")
+	var all []kgo.Record
+	for i, value := range []string{
+		`{"id":"a","amount":1,"sent":1}`,
+		`{"id":"a","amount":1,"sent":1}`,
+		`{"id":"a","amount":2,"sent":2}`, // a payment of its own
+		`{"id":"a","amount":2,"sent":2}`, // which is doubled
+		`{"id":"a","amount":1,"sent":3}`, // the first one, with a new time
+	} {
+		all = append(all, kgo.Record{Value: []byte(value), Timestamp: time.Unix(1_700_000_000+int64(i), 0)})
+	}
+	clitest.Produce(t, clitest.Producer(t, broker), "payments", all...)
+	expect := func(args, want, note string) {
+		t.Helper()
+		run := clitest.Audit(t, strings.Fields("--brokers "+broker+" --topic payments --by json:id --list jsonl "+args)...)
+		var got []string
+		for line := range strings.Lines(run.Stdout) {
+			var l map[string]any
+			if err := json.Unmarshal([]byte(line), &l); err != nil {
+				t.Fatal(err)
+			}
+			got = append(got, fmt.Sprint(l["offset"], "<", l["first_offset"]))
+			if l["differs"] == true {
+				got = append(got, "differs")
+			}
+		}
+		if strings.Join(got, " ") != want || !strings.Contains(run.Stderr, note) || strings.Contains(run.Stderr, "--with-differing") != (args == "") {
+			t.Errorf("%q: got %v, want %s\n%s", args, got, want, run.Stderr)
+		}
+	}
+	expect("", "1<0 3<2", "are not listed: 2;")
+	expect("--with-differing", "1<0 2<0 differs 3<2 4<0 differs", "")
+	csv := listed(t, broker, "payments", "--by json:id --list csv --with-differing --with-content")
+	if !strings.Contains(csv, ",first_offset,differs,value,headers\n") || strings.Count(csv, ",true,") != 2 {
+		t.Error(csv)
+	}
+
+	clitest.Set(t, "IDEMPOTENCY_KEYS=payments json:id enforce compare=json:amount")
+	expect("", "1<0 3<2 4<0", "are not listed: 1;")
+}
+
+// With a hash of 16 bits, some of so many different payments would pass for equal.
+func TestAuditTakesNoDifferingCopyForAnEqualOne(t *testing.T) {
+	t.Parallel()
+	broker := clitest.Broker(t, "payments")
+	all := make([]kgo.Record, 3000)
+	for i := range all {
+		all[i].Value = fmt.Appendf(nil, `{"id":"a","amount":%d}`, i)
+	}
+	clitest.Produce(t, clitest.Producer(t, broker), "payments", all...)
+	if got := listed(t, broker, "payments", "--by json:id --list jsonl"); got != "" {
+		t.Errorf("listed as equal:\n%.500s", got)
 	}
 }
 

@@ -30,16 +30,31 @@ func (f *auditFlags) checkList() error {
 		return errors.New("--list and --json both say what to print; for a list in JSON, write only --list jsonl")
 	case f.withContent && !f.options.List:
 		return errors.New("--with-content needs --list csv or --list jsonl")
+	case f.withDiffering && !f.options.List:
+		return errors.New("--with-differing needs --list csv or --list jsonl")
 	}
 	return nil
 }
 
-// listDuplicates prints each duplicate that the auditor has found.
+// compareAsTheRule makes the list compare the parts that the topic's rule names, if the environment has such a rule.
+func (f *auditFlags) compareAsTheRule(stderr io.Writer) {
+	rule, err := ruleOf(f.env, f.topic)
+	switch {
+	case err != nil:
+		fmt.Fprintf(stderr, "oncegate audit: the topic's rule is not used, so record key and value are compared: %v\n", err)
+	case rule != nil:
+		f.options.Compare = rule.Compare
+	}
+}
+
+// listDuplicates prints the duplicates that the auditor has found. Users refund what the list has, so a copy with other
+// content is left out unless they ask for it: it may be a payment of its own.
 func listDuplicates(ctx context.Context, auditor *scan.Auditor, f *auditFlags, stdout, stderr io.Writer) error {
 	out, err := export.NewWriter(stdout, export.Options{
 		Topic:     f.topic,
 		CSV:       f.listsCSV,
 		Content:   f.withContent,
+		Differs:   f.withDiffering,
 		Identity:  f.options.Identity,
 		KeyHeader: f.options.KeyHeader,
 		Registry:  f.options.Registry,
@@ -47,8 +62,12 @@ func listDuplicates(ctx context.Context, auditor *scan.Auditor, f *auditFlags, s
 	if err != nil {
 		return err
 	}
-	deleted := 0
+	deleted, differing := 0, 0
 	err = auditor.List(ctx, func(d *scan.Duplicate, e *audit.Entry) error {
+		if d.Differs && !f.withDiffering {
+			differing++
+			return nil
+		}
 		if e == nil {
 			deleted++
 		}
@@ -63,6 +82,9 @@ func listDuplicates(ctx context.Context, auditor *scan.Auditor, f *auditFlags, s
 	}
 	if deleted > 0 {
 		fmt.Fprintf(stderr, "oncegate audit: Kafka has removed %d of the duplicates, so the list has only their places\n", deleted)
+	}
+	if differing > 0 {
+		fmt.Fprintf(stderr, "oncegate audit: copies with a known id but other content are not listed: %d; they may be messages of their own. To list them too, add --with-differing\n", differing)
 	}
 	return nil
 }

@@ -83,8 +83,8 @@ func TestDecimalsAreShownAndTypedAsNumbers(t *testing.T) {
 	clitest.Expect(t, clitest.FindPayments+"--json --id "+releasedID, 0, `"avro:amount": "base64:bQIE4gQ="`, "--id '"+releasedID)
 	clitest.Expect(t, clitest.RestorePayments+"--conflicts --dry-run --id "+releasedID, 0, "into payments: 1\n")
 	clitest.Expect(t, clitest.RestorePayments+"--conflicts --id 7.0", 0, "into payments: 1\n")
-	clitest.Expect(t, "audit --topic payments --by avro:id --list jsonl", 1, releasedID)
-	clitest.Expect(t, "audit --topic payments --by avro:id --list csv", 1, `"'7.0"`)
+	clitest.Expect(t, "audit --topic payments --by avro:id --list jsonl --with-differing", 1, releasedID)
+	clitest.Expect(t, "audit --topic payments --by avro:id --list csv --with-differing", 1, `"'7.0"`)
 
 	for _, id := range []string{"\x46", "\x50"} { // another conflict, which is paid again as 8.0
 		clitest.Produce(t, gate, "payments", kgo.Record{Value: []byte("\x00\x00\x00\x00\x01\x02" + id + "\x02\x64")})
