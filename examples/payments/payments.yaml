@@ -63,7 +63,6 @@ spec:
         oncegate.io/env.UPSTREAM_SASL_USER: payments
         oncegate.io/env.IDEMPOTENCY_STORE: redis://valkey.payments:6379
         oncegate.io/env.IDEMPOTENCY_STORE_USER: oncegate
-        oncegate.io/env.IDEMPOTENCY_REBUILD: "on"
         oncegate.io/env.IDEMPOTENCY_KEYS: >-
           drill json:payment_id enforce window=24h
           compare=json:amount+json:account dead-letter=drill-skipped

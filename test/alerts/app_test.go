@@ -69,7 +69,7 @@ func newApp(t *testing.T, p *prometheus, cluster *kafka.Cluster, name string) *a
 func (a *app) settings() []string {
 	return []string{
 		fmt.Sprintf("IDEMPOTENCY_KEYS=%s json:payment_id %s compare=json:amount+json:account dead-letter=%s", a.name, a.mode, a.letters),
-		"IDEMPOTENCY_STORE=redis://" + a.storeAddr, "IDEMPOTENCY_REBUILD=on", "LOG_LEVEL=info",
+		"IDEMPOTENCY_STORE=redis://" + a.storeAddr, "LOG_LEVEL=info",
 	}
 }
 

@@ -77,7 +77,7 @@ func payThrough(t *testing.T, cluster *kafka.Cluster, store string, fault func()
 			cluster.CreateTopic(t, all[len(all)-1].topic, 1, nil)
 		}
 		rule := fmt.Sprintf("IDEMPOTENCY_KEYS=%s-%s-* content enforce window=1h dead-letter=skipped", prefix, side)
-		g = gate.Start(t, binary, cluster.Bootstrap(), "127.0.0.1", append(more, rule, "IDEMPOTENCY_STORE="+store, "IDEMPOTENCY_REBUILD=on", "LOG_LEVEL=info")...)
+		g = gate.Start(t, binary, cluster.Bootstrap(), "127.0.0.1", append(more, rule, "IDEMPOTENCY_STORE="+store, "LOG_LEVEL=info")...)
 		for _, p := range all {
 			p.start(t, g)
 		}

@@ -178,7 +178,7 @@ tests:
           - exp_labels: {severity: warning, namespace: pay, pod: a}
             exp_annotations:
               summary: pay/a has lost its idempotency keys
-              description: Messages that were stored before and come again now are stored twice. Keep STATE_DIR on a volume that outlives restarts, or set IDEMPOTENCY_REBUILD=on.
+              description: Messages that were stored before and come again now are stored twice. Keep STATE_DIR on a volume that outlives restarts, and let Oncegate read the topics.
 
   - name: keys are read for long, or not checked
     interval: 1m

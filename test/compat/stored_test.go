@@ -82,7 +82,7 @@ func (st *story) verify(t *testing.T, reader tree, path string) {
 	if len(st.retries) == 0 {
 		return
 	}
-	filled := st.replay(t, reader, path, true, "IDEMPOTENCY_REBUILD=on")
+	filled := st.replay(t, reader, path, true, "IDEMPOTENCY_REBUILD=")
 	filled.recognisesAll(t, st.retries)
 	control := st.replay(t, reader, path, false)
 	for _, r := range st.retries {

@@ -23,7 +23,7 @@ func (st *stage) payWithout(t *testing.T, b *kafka.Broker, topic string) {
 	}
 	pod := gate.Start(kafka.LogsFirst(t), binary, []string{b.Addr(kafka.Direct)}, "127.0.0.1",
 		"IDEMPOTENCY_KEYS="+topic+" json:payment_id enforce compare=json:amount+json:account dead-letter="+skipped,
-		"IDEMPOTENCY_STORE=redis://"+redis.Start(t).Addr, "IDEMPOTENCY_REBUILD=on")
+		"IDEMPOTENCY_STORE=redis://"+redis.Start(t).Addr)
 	pay(t, pod, 0, 10, topic, twin)
 	must(t, b.Stop())
 	pay(t, pod, 9, 30, topic, twin)

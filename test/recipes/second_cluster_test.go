@@ -21,7 +21,7 @@ func TestASecondCluster(t *testing.T) {
 	newTopic(t, second, "skipped", 1, nil)
 	worker, both := newWorker(t, second, "mirrormaker"), sides(t, second, []string{
 		"IDEMPOTENCY_KEYS=payments-* json:payment_id enforce compare=json:amount dead-letter=skipped",
-		"IDEMPOTENCY_STORE=redis://" + redis.Start(t).Addr, "IDEMPOTENCY_REBUILD=on",
+		"IDEMPOTENCY_STORE=redis://" + redis.Start(t).Addr,
 	})
 	var meant []string
 	for id := range 301 {

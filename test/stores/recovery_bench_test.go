@@ -88,7 +88,7 @@ func startFleet(b *testing.B, program, part string) *fleet {
 	for range fleetSize {
 		pod := gate.Start(b, program, f.kafka.Bootstrap(), "127.0.0.1", "LOG_LEVEL=info", "STATE_DIR="+b.TempDir(),
 			fmt.Sprintf("IDEMPOTENCY_KEYS=%s json:id enforce compare=json:amount+json:account dead-letter=%s", paid, skipped),
-			"IDEMPOTENCY_STORE=redis://"+addr, "IDEMPOTENCY_REBUILD=on")
+			"IDEMPOTENCY_STORE=redis://"+addr)
 		f.pods, addrs = append(f.pods, pod), append(addrs, pod.Bootstrap())
 	}
 	f.payers = startPayers(b, paid, addrs)

@@ -191,20 +191,14 @@ tests:
       - equal:
           path: spec.strategy
           value: {type: Recreate}
-      - contains:
-          path: spec.template.spec.containers[0].env
-          content: {name: IDEMPOTENCY_REBUILD, value: "on"}
 
-  - it: has the same pods while it only observes keys, and replaces one at a time
+  - it: replaces one pod at a time while it only observes keys
     template: gateway/deployment.yaml
     set:
       gateway.idempotencyKeys: ["payments-* header:idempotency-key observe"]
     asserts:
       - exists:
           path: spec.strategy.rollingUpdate
-      - contains:
-          path: spec.template.spec.containers[0].env
-          content: {name: IDEMPOTENCY_REBUILD, value: "on"}
 
   - it: takes rules with parts and options
     template: gateway/keys.yaml
@@ -236,9 +230,6 @@ tests:
     asserts:
       - exists:
           path: spec.strategy.rollingUpdate
-      - notContains:
-          path: spec.template.spec.containers[0].env
-          content: {name: IDEMPOTENCY_REBUILD, value: "on"}
 
   - it: runs without rights that it does not need
     template: gateway/deployment.yaml

@@ -71,7 +71,7 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 			}
 		}
 	}
-	report.EarlierIDs(unread, "set IDEMPOTENCY_REBUILD=on to read them from the topic, or wait for one window")
+	report.EarlierIDs(unread, "remove IDEMPOTENCY_REBUILD=off to read them from the topic, or wait for one window")
 	report.EarlierIDs(unreadable, notice.IDsFromBeforeNotRead.Remedy)
 	report.WentBack(shortened)
 	report.StoredTwice(doubled)

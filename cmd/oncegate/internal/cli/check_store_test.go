@@ -15,11 +15,11 @@ func TestCheckWarnsOfAStoreThatWillBeFull(t *testing.T) {
 	fill(t, k, "orders", 600, order)
 	server := redis.Start(t, "--appendonly", "yes")
 	for _, c := range []struct{ maxmemory, options, begins, says string }{
-		{"0", "enforce", "Ready", ""},
+		{"0", "enforce", "Ready", "since its maxmemory is not known"},
 		{"200mb", "enforce", "Ready", ""},
 		{"100mb", "enforce", "Not confirmed", "about 147 MB in the shared store, whose maxmemory is 105 MB"},
 		{"100mb", "enforce window=1h", "Ready", ""},
-		{"100mb", "observe", "Ready", ""},
+		{"100mb", "observe", "Ready", "fills only half of its maxmemory"},
 		{"10mb", "enforce window=1m", "Not confirmed", "% of its maxmemory"},
 	} {
 		if c.maxmemory == "10mb" {
@@ -51,11 +51,11 @@ func TestCheckWarnsOfIDsFromBeforeTheRule(t *testing.T) {
 			}
 		}
 	}
-	expect("")
+	expect("", "IDEMPOTENCY_REBUILD=off")
 	fill(t, k, "orders", 600, order)
-	expect(earlier)
-	expect("", "IDEMPOTENCY_REBUILD=on")
-	expect(size, "IDEMPOTENCY_REBUILD=on", store)
+	expect(earlier, "IDEMPOTENCY_REBUILD=off")
+	expect("", "IDEMPOTENCY_REBUILD=")
+	expect(size, store)
 	expect(earlier, "IDEMPOTENCY_REBUILD=off", store)
 }
 

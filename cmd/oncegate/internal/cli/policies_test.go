@@ -56,7 +56,7 @@ func TestStartupWaitsForDescribeConfigs(t *testing.T) {
 					isAllowed.Store(true)
 				}
 				awaitStartup(t, "")
-			}, "UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS="+c.rule, "IDEMPOTENCY_REBUILD=on")
+			}, "UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS="+c.rule)
 		})
 	}
 }

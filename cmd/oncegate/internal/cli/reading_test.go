@@ -23,7 +23,7 @@ func writePast(t *testing.T, broker *kfake.Cluster, value string) {
 	}
 }
 
-// A new pod whose writes would wait for ids must not replace one that works.
+// A new pod whose writes would wait for ids must not replace one that works. The rule has only three words.
 func TestStartupWaitsUntilIDsAreRead(t *testing.T) {
 	t.Parallel()
 	broker := fake.Start(t, kfake.SeedTopics(1, "orders"))
@@ -43,7 +43,7 @@ func TestStartupWaitsUntilIDsAreRead(t *testing.T) {
 		})
 		close(release)
 		awaitStartup(t, "")
-	}, "UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS=orders json:id enforce", "IDEMPOTENCY_REBUILD=on")
+	}, "UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS=orders json:id enforce")
 }
 
 func TestCheckKafkaNamesASecondWriter(t *testing.T) {
@@ -64,7 +64,7 @@ func TestCheckKafkaNamesASecondWriter(t *testing.T) {
 				}
 				writePast(t, broker, `{"id":1}`)
 				wait.Until(t, "the check names the second copy", namesIt)
-			}, "UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS=orders json:id enforce", "IDEMPOTENCY_REBUILD=on", "IDEMPOTENCY_STORE="+store)
+			}, "UPSTREAM_BROKERS="+broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS=orders json:id enforce", "IDEMPOTENCY_STORE="+store)
 		})
 	}
 }
