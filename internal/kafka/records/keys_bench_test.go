@@ -25,6 +25,6 @@ func BenchmarkKeyedBatch(b *testing.B) {
 		if _, declared := batch.Keys(id); declared != len(all) || batch.Counters(id) != nil {
 			b.Fatal(declared)
 		}
-		batch.Oldest()
+		batch.Times()
 	}
 }

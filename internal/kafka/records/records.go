@@ -5,6 +5,7 @@ package records
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -257,13 +258,14 @@ func StoredDigests(b []byte, seed uint64) ([]stamp.Record, error) {
 	return byOffset, nil
 }
 
-// Oldest returns the earliest timestamp of the records.
-func (b *Batch) Oldest() int64 {
-	delta := int64(0)
+// Times returns the earliest and the latest timestamp of the records.
+func (b *Batch) Times() (oldest, newest int64) {
+	var least, most int64
 	for i := range b.records {
-		delta = min(delta, b.records[i].timestampDelta)
+		delta := b.records[i].timestampDelta
+		least, most = min(least, delta), max(most, delta)
 	}
-	return b.header.BaseTimestamp + delta
+	return b.header.BaseTimestamp + least, b.header.BaseTimestamp + most
 }
 
 // Same reports whether two batches hold the same records. It ignores timestamps: a broker may replace
@@ -305,13 +307,29 @@ func ForSlot(b []byte, v stamp.Verdict) ([]byte, error) {
 // Subset returns a batch of the records for which keep is true, in the same
 // codec, with no producer id. At least one must be kept.
 func (b *Batch) Subset(keep func(i int) bool) ([]byte, error) {
-	var kept []int32
-	size := 0
+	kept := b.indexes(keep)
+	if len(kept) == 0 {
+		return nil, errors.New("no record of the batch is kept")
+	}
+	return b.encode(kept, b.timestamp(kept[0])) // the time of a record that is left out would look like a date; see dated.go
+}
+
+func (b *Batch) timestamp(i int) int64 { return b.header.BaseTimestamp + b.records[i].timestampDelta }
+
+func (b *Batch) indexes(keep func(i int) bool) (kept []int) {
 	for i := range b.records {
 		if keep(i) {
-			kept = append(kept, int32(i))
-			size += len(b.records[i].content) + maxRecordHead
+			kept = append(kept, i)
 		}
+	}
+	return kept
+}
+
+// encode returns a batch of some records, whose timestamps count from base.
+func (b *Batch) encode(kept []int, base int64) ([]byte, error) {
+	size := 0
+	for _, i := range kept {
+		size += len(b.records[i].content) + maxRecordHead
 	}
 	raw := make([]byte, 0, size)
 	var body []byte
@@ -319,7 +337,7 @@ func (b *Batch) Subset(keep func(i int) bool) ([]byte, error) {
 	for _, i := range kept {
 		r := &b.records[i]
 		body = append(body[:0], r.attributes)
-		body = binary.AppendVarint(body, r.timestampDelta)
+		body = binary.AppendVarint(body, b.timestamp(i)-base)
 		body = binary.AppendVarint(body, int64(count))
 		raw = binary.AppendVarint(raw, int64(len(body)+len(r.content)))
 		raw = append(append(raw, body...), r.content...)
@@ -334,7 +352,7 @@ func (b *Batch) Subset(keep func(i int) bool) ([]byte, error) {
 	}
 	batch := kmsg.RecordBatch{
 		PartitionLeaderEpoch: b.header.LeaderEpoch, Magic: 2, Attributes: b.header.Attributes,
-		LastOffsetDelta: count - 1, FirstTimestamp: b.header.BaseTimestamp, MaxTimestamp: b.header.MaxTimestamp,
+		LastOffsetDelta: count - 1, FirstTimestamp: base, MaxTimestamp: b.header.MaxTimestamp,
 		NumRecords: count, Records: raw,
 	}
 	out := batch.AppendTo(nil)

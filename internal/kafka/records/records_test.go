@@ -139,6 +139,17 @@ func TestSubset(t *testing.T) {
 		if err := foreign.ReadFrom(out); err != nil {
 			rt.Fatal(err)
 		}
+		if at, isDated := got.Date(); isDated {
+			rt.Fatalf("a subset has the date %d", at)
+		}
+		now := 1<<40 + rapid.Int64Range(-1000, 1000).Draw(rt, "now")
+		if out, err = got.Dated(now); err != nil {
+			rt.Fatal(err)
+		}
+		got = decode(rt, out)
+		if at, isDated := got.Date(); !isDated || at > now || at < now-int64(n) || fmt.Sprint(got.Digests(1)) != fmt.Sprint(want) {
+			rt.Fatalf("dated at %d: %d, %t, %v, want %v", now, at, isDated, got.Digests(1), want)
+		}
 	})
 }
 

@@ -60,8 +60,8 @@ func (g *Growth) Note(t Terms, end, now int64) {
 	}
 }
 
-// storedBy returns a time at which all records before an offset were stored.
-func (g *Growth) storedBy(offset, now int64) int64 {
+// StoredBy returns a time at which all records before an offset were stored.
+func (g *Growth) StoredBy(offset, now int64) int64 {
 	if i := slices.IndexFunc(g.seen, func(s sighting) bool { return s.end >= offset }); i >= 0 {
 		return g.seen[i].at
 	}
@@ -71,7 +71,7 @@ func (g *Growth) storedBy(offset, now int64) int64 {
 // Judge gives a lack its time, if a record that was passed over has been seen to come within the window.
 func (g *Growth) Judge(t Terms, l Lack, now int64) Lack {
 	if slices.ContainsFunc(g.seen, func(s sighting) bool { return s.end < l.Before && isWellInside(s.at, t.Window, now) }) {
-		l.Until = max(l.Until, g.storedBy(l.Before, now))
+		l.Until = max(l.Until, g.StoredBy(l.Before, now))
 	}
 	return l
 }
@@ -81,7 +81,7 @@ func (g *Growth) Judge(t Terms, l Lack, now int64) Lack {
 func (g *Growth) LackAt(t Terms, start, oldest, retention, now int64) Lack {
 	l := Lack{Before: start}
 	if retention >= 0 && retention < t.Window && oldest > 0 && oldest >= start {
-		l.Until = min(now-retention, g.storedBy(oldest, now))
+		l.Until = min(now-retention, g.StoredBy(oldest, now))
 	}
 	return l
 }

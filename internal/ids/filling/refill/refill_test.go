@@ -53,3 +53,16 @@ func TestNoIDOutlivesItsWindow(t *testing.T) {
 		}
 	}
 }
+
+// The timestamp was half a window ahead, and the batch has no date. This process has seen the log grow.
+func TestAWindowBeginsWhenItsRecordWasSeen(t *testing.T) {
+	const now, window = 1_000_000, 60_000
+	for seenAt, want := range map[int64]int{0: 1, now - window + 1: 1, now - window: 0} {
+		var chunk Chunk
+		l, r := Learner{Window: window}, Record{Timestamp: now - window/2, SeenAt: seenAt}
+		r.Key = keys.Key{1}
+		if l.Add(&chunk, &r, now); len(chunk.IDs) != want || chunk.backdatedAt != 0 {
+			t.Errorf("seen at %d: got %+v, want %d ids", seenAt, chunk, want)
+		}
+	}
+}

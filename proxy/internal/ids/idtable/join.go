@@ -91,6 +91,7 @@ func (kb *Batch) appendPart(part *Batch, count int) {
 	kb.Records = append(kb.Records, part.Records...)
 	kb.ValueDigests = append(kb.ValueDigests, part.ValueDigests...)
 	kb.OldestTimestamp = min(kb.OldestTimestamp, part.OldestTimestamp)
+	kb.NewestTimestamp = max(kb.NewestTimestamp, part.NewestTimestamp)
 	for _, l := range part.WithoutID {
 		l.Record += before
 		kb.WithoutID = append(kb.WithoutID, l)

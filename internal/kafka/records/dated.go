@@ -1,0 +1,26 @@
+package records
+
+import "slices"
+
+// A log does not say when a record was stored, and its timestamp may have been in the future then. So Oncegate dates such a batch.
+// A record's timestamp is the batch's base timestamp plus the record's delta. Producers take a record's own time for the base,
+// but any other does as well. A dated batch has the time of its write there, and that is the time of none of its records.
+// Consumers get the same records with the same timestamps. A broker that compresses the batch anew drops the date.
+
+// Dated returns the batch with a date, and without a producer id.
+func (b *Batch) Dated(now int64) ([]byte, error) {
+	taken := make(map[int64]bool)
+	for i := range b.records {
+		taken[b.timestamp(i)] = true
+	}
+	for taken[now] {
+		now--
+	}
+	return b.encode(b.indexes(func(int) bool { return true }), now)
+}
+
+// Date returns the time at which a dated batch was written.
+func (b *Batch) Date() (at int64, isDated bool) {
+	isAtBase := func(r record) bool { return r.timestampDelta == 0 }
+	return b.header.BaseTimestamp, b.header.BaseTimestamp > 0 && !slices.ContainsFunc(b.records, isAtBase)
+}

@@ -1,0 +1,52 @@
+package keys_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/proxy"
+	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+)
+
+// aheadBy returns messages with these ids from a producer whose clock is ahead.
+func aheadBy(d time.Duration, ids string) Batch {
+	b := WithIDs(0, ids)
+	b.Timestamp = time.Now().Add(d).UnixMilli()
+	return b
+}
+
+// When the ids are read, their timestamps lie in the window. The time of their write does not.
+func TestAClockThatWasAheadMakesNoWindowLonger(t *testing.T) {
+	t.Parallel()
+	const window = 2 * time.Second
+	short := func(c *proxy.Config) { c.Keys.Window = window }
+	before := NewRig(t, ByHeader, filling, short)
+	stored(t, before, aheadBy(window, "a b c"))
+	time.Sleep(window + 50*time.Millisecond)
+	r := podOn(t, before.Broker, ByHeader, filling, short)
+	Expect(t, "after the window", stored(t, r, aheadBy(0, "a b c")), 3)
+}
+
+func TestIDsFromAClockThatIsAheadAreReadBack(t *testing.T) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		before, sent := NewRig(t, ByHeader, filling), aheadBy(30*time.Minute, "a b c")
+		sent.Older = 7
+		stored(t, before, sent)
+		var times []int64
+		for _, record := range before.ReadLog(t, 3) {
+			times = append(times, sent.Timestamp-record.Timestamp.UnixMilli())
+		}
+		Expect(t, "how much older the stored messages are", times, []int64{0, 7, 7})
+		Expect(t, "repeats", stored(t, podOn(t, before.Broker, ByHeader, store, filling), sent), 0)
+	})
+}
+
+func TestADateCostsNoBatchThatFits(t *testing.T) {
+	t.Parallel()
+	sent := aheadBy(30*time.Minute, "a b c")
+	r := NewStrictRig(t, len(sent.Encode()), filling)
+	Expect(t, "new messages", stored(t, r.Rig, sent), 3)
+	Expect(t, "batches that were too large", r.TooLarge.Load(), 1)
+	Expect(t, "repeats", stored(t, r.Rig, sent), 0)
+	Expect(t, "the next message", stored(t, r.Rig, aheadBy(0, "d")), 1)
+}
