@@ -261,3 +261,21 @@ func TestKeysWithOneHash(t *testing.T) {
 		}
 	})
 }
+
+func TestAnIDKnowsTheSecondOfItsRun(t *testing.T) {
+	const start = (1<<31 - 2) * 1000 // the seconds outgrow their 31 bits
+	m := NewMemory(10*maxRunLen, start)
+	setRules(m, start, "*=3600")
+	m.Meet([16]byte{1}, "a", 3_600_000)
+	timeOf := func(n int) int64 { return start + 1000*int64(n/(2*maxRunLen+1)) }
+	for n := range m.Room() {
+		m.SetTime(timeOf(n) + 500)
+		m.Add([16]byte{1}, Key{uint64(n), 1}, Place{Offset: int64(n)})
+	}
+	m.SetTime(timeOf(m.Room() / 2))
+	for n := range m.Room() {
+		if at, storedAt, ok := m.Describe(&Record{Key: Key{uint64(n), 1}}); !ok || at.Offset != int64(n) || storedAt != timeOf(n) {
+			t.Fatalf("id %d: %+v, stored at %d, want %d", n, at, storedAt, timeOf(n))
+		}
+	}
+}

@@ -35,7 +35,23 @@ const (
 	// memory for many slow topics.
 	maxRuns       = 100_000
 	runsPerWindow = 1000
+	// maxRunLen limits the way from an id to the end of its run.
+	maxRunLen = 1024
 )
+
+// An entry has no room for its time. But the last one of a run has no next one. So Memory.next has endOfRun for it, and the
+// low bits of the run's time in seconds.
+const endOfRun = 1 << 31
+
+// timeOf returns Run.At for an entry, rounded down to a second.
+func (m *Memory) timeOf(n uint32) int64 {
+	for n&endOfRun == 0 {
+		n = m.next[n]
+	}
+	now := m.now / 1000
+	later := int32((n-uint32(now))<<1) >> 1 // the difference of two numbers with 31 bits, which may be negative
+	return (now + int64(later)) * 1000
+}
 
 // openRun returns the run for a topic's next id.
 func (m *Memory) openRun(t *Topic) *Run {
@@ -43,7 +59,7 @@ func (m *Memory) openRun(t *Topic) *Run {
 	if m.runs > maxRuns {
 		span = max(span, t.share.Window/runsPerWindow)
 	}
-	if r := t.open; r != nil && r.Tag() == m.tag && m.now >= r.began && m.now-r.began < span {
+	if r := t.open; r != nil && r.Tag() == m.tag && m.now >= r.began && m.now-r.began < span && r.len < maxRunLen {
 		return r
 	}
 	m.runs++

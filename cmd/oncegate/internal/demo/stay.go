@@ -53,6 +53,7 @@ func (d *Demo) ShowPage(version string) (url string, stop func(), err error) {
 		return "", nil, err
 	}
 	admin := telemetry.NewServer(d.oncegate.Proxy, d.oncegate.cluster, version)
+	admin.ServeLookup(true)
 	end := admin.ShowStatus(true)
 	closeServer := telemetry.Serve(listener, "ADMIN_ADDRESS", admin, zap.NewNop())
 	return fmt.Sprintf("http://%s/", listener.Addr()), func() {

@@ -1,8 +1,10 @@
 package telemetry
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -59,6 +61,28 @@ func QuitHandler(quit func()) http.Handler {
 		quit()
 	})
 	return mux
+}
+
+// guard keeps strangers from a handler, unless a setting lets them in.
+type guard struct {
+	local         bool
+	what, setting string // for the refusal
+}
+
+func (g guard) protect(h http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if why := cmp.Or(notLocal(r), fromOtherSite(r)); g.local && why != "" {
+			const text = "%s on this machine only: %s; in Kubernetes use kubectl port-forward, or set %s=all to show it to everyone who reaches ADMIN_ADDRESS"
+			http.Error(w, fmt.Sprintf(text, g.what, why, g.setting), http.StatusForbidden)
+			return
+		}
+		head := w.Header()
+		head.Set("Content-Security-Policy", pagePolicy)
+		head.Set("X-Content-Type-Options", "nosniff")
+		head.Set("Referrer-Policy", "no-referrer")
+		head.Set("Cache-Control", "no-store")
+		h(w, r)
+	}
 }
 
 // notFromThePod returns why a request may come from another pod, or "" if it comes from this

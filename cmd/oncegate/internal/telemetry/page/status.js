@@ -372,6 +372,7 @@ function show(state) {
   const doubts = r => state.notices.some(n => n.level !== 'info' && n.what.includes(`rule ${r.rule} `));
   list(get('rules'), 'rule', state.rules.map(r => [r, r.conflict === 'reject' || doubts(r)]), fillRule);
   get('by-rule').hidden = state.rules.length === 0;
+  offerLookup(state);
   showProducers(state);
   const repeats = repeatsOf(state);
   list(get('last'), 'repeat', repeats, fillRepeat(now));
@@ -379,6 +380,53 @@ function show(state) {
   list(get('brokers'), 'broker', state.brokers, fillBroker);
   get('no-brokers').hidden = state.brokers.length > 0;
 }
+
+let lookups = 0; // only the answer to the last one is shown
+
+// offerLookup suggests the topics that the rules name, and those that have producers with ids.
+function offerLookup(state) {
+  get('lookup').hidden = state.rules.length === 0;
+  const named = state.rules.flatMap(r => r.rule.split(' ')[0].split(',')).filter(name => !/[*!]/.test(name));
+  const topics = [...new Set([...named, ...state.writers.rows.filter(w => w.identity).map(w => w.topic)])];
+  list(get('lookup-topics'), 'choice', topics, put);
+  get('lookup-topic').defaultValue = topics.length === 1 ? topics[0] : '';
+}
+
+function sentenceFor(a) {
+  const offset = a.offset === undefined ? '' : `, at offset ${a.offset}`;
+  const until = a.known_until ? ` The id is known until ${new Date(a.known_until).toLocaleString()}.` : '';
+  return {
+    stored: `Stored: partition ${a.partition} has a message with this id${offset}.${until}`,
+    new: 'Not known: no message with this id was stored within the rule’s window.',
+    pending: 'Pending: a write with this id has begun, and its outcome is not known yet.',
+    'no-id': `That counts as no id: ${a.reason}.`,
+    'no-rule': `Oncegate keeps no ids here: ${a.reason}.`,
+  }[a.result];
+}
+
+async function askAbout(query) {
+  const response = await fetch(`api/id?${query}`);
+  if (response.status === 403) return 'The lookup answers only on Oncegate’s own machine. To use it from here, set LOOKUP=all.';
+  if (response.status === 404) return 'The lookup is switched off: LOOKUP=off.';
+  const answer = await response.json();
+  return response.ok ? sentenceFor(answer) : `Oncegate can’t tell: ${answer.error}.`;
+}
+
+get('lookup-form').onsubmit = async event => {
+  event.preventDefault();
+  const own = ++lookups, story = get('lookup-story');
+  const query = new URLSearchParams({topic: get('lookup-topic').value.trim(), id: get('lookup-id').value.trim()});
+  put(get('lookup-answer'), 'Looking…');
+  story.hidden = true;
+  const [sentence, find] = await Promise.all([
+    askAbout(query).catch(() => 'Oncegate does not answer.'),
+    fetch(`api/find?${query}`).then(response => response.json()).catch(() => ({})),
+  ]);
+  if (own !== lookups) return;
+  put(get('lookup-answer'), sentence);
+  story.hidden = !find.command;
+  fillCommand(story.children[1], find.command || '');
+};
 
 let source, again;
 

@@ -1,0 +1,97 @@
+package lookup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/oncegate/oncegate/internal/ids/filling"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/recent"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// Topics knows the ids of topics. A topic that is created again has another, and none of the old messages.
+type Topics struct {
+	Cluster *upstream.Cluster
+	Client  *kafkalog.LeaderClient
+	// Seen returns the id that clients were last told, or zero.
+	Seen func(name string) [16]byte
+
+	asking singleflight.Group
+	mu     sync.Mutex
+	known  recent.Map[string, knownTopic]
+}
+
+type knownTopic struct {
+	id      [16]byte
+	seen    [16]byte // what Topics.Seen said then
+	askedAt time.Time
+}
+
+// How old a broker's word on a topic may be.
+const (
+	// anyAge is for an answer after which the caller sends its message.
+	anyAge = time.Minute
+	// recentEnough is for one after which it may drop it. Had it been sent a moment earlier, it would have been deleted, too.
+	recentEnough = time.Second
+)
+
+var (
+	errNoLogin  = errors.New("clients log in to the brokers themselves, so Oncegate can't ask them; set UPSTREAM_SASL_MECHANISM")
+	errNoTopic  = errors.New("the brokers don't know the topic, don't show it to Oncegate's user, or are older than Kafka 2.8")
+	errNewTopic = errors.New("the topic was created again")
+	errNoPolicy = errors.New("the broker does not tell whether the topic is compacted")
+)
+
+// askTime limits a request that several questions share.
+const askTime = 3 * time.Second
+
+func (t *Topics) idOf(ctx context.Context, name string, maxAge time.Duration) ([16]byte, error) {
+	seen := t.Seen(name)
+	t.mu.Lock()
+	known, _ := t.known.Get(name)
+	t.mu.Unlock()
+	if time.Since(known.askedAt) < maxAge && known.seen == seen {
+		return known.id, nil
+	}
+	answer := t.asking.DoChan(name, func() (any, error) { return t.ask(name, seen) })
+	select {
+	case a := <-answer:
+		return a.Val.([16]byte), a.Err
+	case <-ctx.Done():
+		return [16]byte{}, fmt.Errorf("the brokers don't answer: %w", ctx.Err())
+	}
+}
+
+func (t *Topics) ask(name string, seen [16]byte) (id [16]byte, err error) {
+	if t.Cluster.Guarded() {
+		return id, errNoLogin
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), askTime)
+	defer cancel()
+	askedAt, kafka := time.Now(), filling.Kafka{Client: t.Client, Cluster: t.Cluster}
+	if id, err = kafka.IDOf(ctx, name); err != nil {
+		return id, fmt.Errorf("the brokers don't answer: %w", err)
+	} else if id == [16]byte{} {
+		return id, errNoTopic
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.known.Min = 1000
+	t.known.Put(name, knownTopic{id, seen, askedAt})
+	return id, nil
+}
+
+// askPolicy reports whether a topic is compacted.
+func (t *Topics) askPolicy(ctx context.Context, name string) (bool, error) {
+	answers, err := kafkalog.AskPolicies(ctx, t.Cluster, []string{name})
+	if !answers[name].IsKnown() {
+		return false, errors.Join(errNoPolicy, err)
+	}
+	return answers[name] == kafkalog.PolicyCompact, nil
+}
