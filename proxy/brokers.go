@@ -18,14 +18,22 @@ type Broker struct {
 	Port        int    // the port that clients of Oncegate use; 0 if none is left
 	Connections int    // client connections that lead to it now
 	Trouble     string // why clients can't reach it; "" if they can, as far as Oncegate knows
+	// Stores says that writes have just succeeded there. Open connections may work although no new one gets through.
+	Stores bool
 }
 
 // Brokers returns the brokers by ascending node id.
 func (p *Proxy) Brokers() []Broker {
 	known := p.listeners.Brokers()
+	stores := make(map[int32]bool)
+	for _, s := range p.allSessions() {
+		if s.Pipeline().HasJustSucceeded() {
+			stores[s.Client().Endpoint.Node] = true
+		}
+	}
 	all := make([]Broker, len(known))
 	for i, b := range known {
-		all[i] = Broker{ID: b.ID, Address: b.Address, Port: b.Port, Connections: b.Connections, Trouble: b.Trouble}
+		all[i] = Broker{ID: b.ID, Address: b.Address, Port: b.Port, Connections: b.Connections, Trouble: b.Trouble, Stores: stores[b.ID]}
 	}
 	return all
 }

@@ -22,7 +22,7 @@ var groups = []struct {
 	{"The login to Kafka", []string{"UPSTREAM_SASL_"}},
 	{"TLS, logins and rights of clients", []string{"LISTEN_TLS_", "LISTEN_SASL_", "LISTEN_ADMIN_"}},
 	{"Memory and limits", []string{"MAX_", "MEMORY_", "FRAME_", "CONNECTIONS_", "DEDUP_"}},
-	{"Monitoring and shutdown", []string{"ADMIN_", "STATUS_", "METRICS_", "LOG_", "QUIT_", "DRAIN_"}},
+	{"Monitoring and shutdown", []string{"ADMIN_", "STATUS_", "LOOKUP", "METRICS_", "LOG_", "QUIT_", "DRAIN_"}},
 }
 
 // groupOf returns the title of a setting's group. It panics if there is none.

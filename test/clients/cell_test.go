@@ -191,12 +191,7 @@ func (c *cell) produce(t *testing.T, bootstrap []string, topic string) *referee.
 // answer records a producer's answer.
 func (c *cell) answer(history *referee.History, client string, a Answer) {
 	ack := referee.Ack{Client: client, Seq: a.Seq, Partition: a.Partition, Offset: a.Offset}
-	if a.Offset < burstSize-1 {
-		// If Oncegate knows that a batch is stored, but not at which offset, it answers
-		// −1. Some libraries add the record's index in the batch to that. Their batches
-		// hold at most one burst.
-		ack.Offset = -1
-	}
+	ack.Offset = max(ack.Offset, -1) // any negative offset says that it is not known
 	if a.Err != nil {
 		ack.Error = a.Err.Error()
 		c.complain(ack.Error)

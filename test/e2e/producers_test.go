@@ -167,10 +167,7 @@ func produceSarama(ctx context.Context, w workload) error {
 	readers.Go(func() {
 		for m := range client.Successes() {
 			r := m.Metadata.(referee.Record)
-			if m.Offset < int64(cfg.Producer.Flush.MaxMessages)-1 {
-				m.Offset = -1 // it may be −1, to which sarama has added the record's index in its batch
-			}
-			w.answers.answer(r, m.Partition, m.Offset, nil)
+			w.answers.answer(r, m.Partition, max(m.Offset, -1), nil) // any negative offset says that it is not known
 			answered <- struct{}{}
 		}
 	})

@@ -35,7 +35,7 @@ type asking struct{ first, last time.Time }
 
 // Bar records that Metadata has told a client that it can't write to a topic, or to a part of it. That is a failure if the
 // client's writes have failed there, or if it seems to be a producer and insists.
-func (all *Failures) Bar(to Target, code int16, interest Interest, now time.Time) {
+func (all *Failures) Bar(to Target, code int16, leader int32, interest Interest, now time.Time) {
 	to = to.topicOnly()
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -43,7 +43,7 @@ func (all *Failures) Bar(to Target, code int16, interest Interest, now time.Time
 	// A guess goes on only while its reason does.
 	hasFailed := now.Sub(all.topics[to].lastError) <= failingFor || before.goesOn(now) && !before.isGuess
 	if hasFailed || all.wantsToWrite(to, interest) && (before.goesOn(now) || all.insists(to, now)) {
-		all.fail(to, Failure{Code: code, Last: now, Barred: true, isGuess: !hasFailed})
+		all.fail(to, Failure{Code: code, Leader: leader, Last: now, Barred: true, isGuess: !hasFailed})
 	}
 }
 

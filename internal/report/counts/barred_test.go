@@ -50,7 +50,7 @@ func TestWhoIsBarred(t *testing.T) {
 		end := start.Add(c.lasts)
 		for now := start; !now.After(end); now = now.Add(c.each) {
 			all.Sweep(now, time.Hour)
-			all.Bar(to, 1, c.interest, now)
+			all.Bar(to, 1, -1, c.interest, now)
 		}
 		if isFailing(&all, end) != c.failing {
 			t.Errorf("%s: %+v", name, all.All())
@@ -68,7 +68,7 @@ func TestAGuessEndsWithItsReason(t *testing.T) {
 	failsAfterAsking := func() bool {
 		for range 2 * failingFor / time.Second {
 			now = now.Add(time.Second)
-			all.Bar(to, 1, UntilSuccess, now)
+			all.Bar(to, 1, -1, UntilSuccess, now)
 		}
 		return isFailing(&all, now)
 	}
@@ -103,7 +103,7 @@ func TestHealthyMetadataEndsOnlyWhatMetadataHasShown(t *testing.T) {
 	if !isFailing(&all, start) {
 		t.Error("Metadata does not show that WRITE is missing")
 	}
-	all.Bar(to, 1, Unlikely, start.Add(failingFor))
+	all.Bar(to, 1, -1, Unlikely, start.Add(failingFor))
 	all.Admit(to)
 	if isFailing(&all, start.Add(failingFor+time.Second)) {
 		t.Errorf("%+v", all.All())

@@ -30,6 +30,8 @@ type Failure struct {
 	Attempt time.Duration
 	// Barred says that the error is from Metadata, and concerns the whole topic; see Bar.
 	Barred bool
+	// Leader is the broker that a Barred client can't reach. It is negative if the error has another cause.
+	Leader int32
 	// Left says that the client has got no error, but keeps giving up before its answers come; see Leave.
 	Left bool
 

@@ -32,7 +32,7 @@ func TestKeysInAnotherOrder(t *testing.T) {
 	t.Parallel()
 	r, doubt := newDoubtingRig(t)
 	doubt(Plain(0, "ab", Recent))
-	Expect(t, "retry", r.Insist(t, Plain(0, "ba", Recent)), Answer{0, 0, -1})
+	Expect(t, "retry", r.Insist(t, Plain(0, "ba", Recent)), Answer{0, 0, -2})
 	Expect(t, "one of them", r.Insist(t, Plain(0, "a", Recent)), Answer{0, 0, -1})
 }
 

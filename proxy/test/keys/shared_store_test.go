@@ -23,7 +23,7 @@ func TestSharedKeys(t *testing.T) {
 	b := NewRigBefore(t, a.Broker, a.Broker.ListenAddrs(), Sharing(t, server))
 	Expect(t, "first", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(0, "1 2"))), []Answer{{0, 0, 0}})
 	Expect(t, "again", b.Insist(t, WithIDs(0, "2 3")).Code, 0)
-	Expect(t, "to another partition", a.Insist(t, WithIDs(1, "1 2 3")), Answer{1, 0, -1})
+	Expect(t, "to another partition", a.Insist(t, WithIDs(1, "1 2 3")), Answer{1, 0, -3})
 	a.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
 	Expect(t, "not stored", a.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(1, "4 5")))[0].Code, InDoubt)
 	Expect(t, "stored by the other one", b.Insist(t, WithIDs(2, "5")).Code, 0)

@@ -46,3 +46,12 @@ func (l *Listeners) Brokers() []Broker {
 	sorting.Sort(all, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
+
+// IsCutOff reports whether no client is connected to a broker, and none can be. Its other clients may still reach it, so
+// that it stays a leader.
+func (l *Listeners) IsCutOff(node int32) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	b := l.byNode[node]
+	return b != nil && b.endpoint.Connections() == 0 && (l.isDown(b.endpoint) || b.endpoint.Unreachable.Load())
+}

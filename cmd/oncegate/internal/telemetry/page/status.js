@@ -215,8 +215,8 @@ function fillRule(item, [r, inDoubt]) {
   list(letters.children[1], 'command', commands, fillCommand);
 }
 
-// repeatsOf returns the last repeats, the newest first. Those that follow each other and are alike are counted.
-function repeatsOf(state) {
+// repeatsOf returns the last repeats or the last conflicts, the newest first. Those that follow each other and are alike are counted.
+function repeatsOf(state, areConflicts) {
   const byID = state.left_out.map(r => ({
     ...r,
     text: `${r.conflict ? 'Known id, but other content' : 'Known id'}. ${r.observed ? 'Stored: only observed' : 'Skipped'}.`,
@@ -224,7 +224,8 @@ function repeatsOf(state) {
   }));
   // A batch with a known id is in both lists.
   const retries = state.stopped.filter(d => d.how !== 'left_out' || !byID.some(r => r.topic === d.topic && !r.observed));
-  const all = [...byID, ...retries.map(d => ({...d, text: reasons[d.how]}))].sort((a, b) => new Date(b.at) - new Date(a.at));
+  const all = [...byID, ...retries.map(d => ({...d, text: reasons[d.how], conflict: false}))]
+    .filter(r => r.conflict === areConflicts).sort((a, b) => new Date(b.at) - new Date(a.at));
   const counted = [];
   for (const r of all) {
     const last = counted.at(-1);
@@ -374,7 +375,9 @@ function show(state) {
   get('by-rule').hidden = state.rules.length === 0;
   offerLookup(state);
   showProducers(state);
-  const repeats = repeatsOf(state);
+  const repeats = repeatsOf(state, false), conflicts = repeatsOf(state, true);
+  list(get('last-conflicts'), 'repeat', conflicts, fillRepeat(now));
+  get('conflicts').hidden = conflicts.length === 0;
   list(get('last'), 'repeat', repeats, fillRepeat(now));
   get('no-last').hidden = repeats.length > 0;
   list(get('brokers'), 'broker', state.brokers, fillBroker);
