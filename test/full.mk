@@ -122,6 +122,9 @@ bench: ## all measurements of docs/dev/measurements.md, half an hour; updates it
 bench-filling: ## what IDEMPOTENCY_REBUILD costs with a shared store, 6 minutes
 	$(TEST) -timeout 30m -run '^$$' -bench Filling -benchtime 1x ./test/stores -full
 
+bench-lookup: ## what a question about a message takes, with 1,000 ids and with ten million; 5 minutes
+	$(TEST) -timeout 30m -run '^$$' -bench Lookup -benchtime 1x ./test/stores -full
+
 bench-repeats: ## what the sample of repeats costs, beside the binary REFERENCE; 2 minutes
 	$(TEST) -run '^$$' -bench Repeats -benchtime 1x ./test/stores -full -reference "$(REFERENCE)"
 
