@@ -15,9 +15,9 @@ func (r *Record) isComparable(with Place) bool {
 	return own != compared.Nothing && own == compared.CoverageOf(with.Sum, with.Fine)
 }
 
-// needsOriginal reports whether an entry lacks digests that the record's rule would have given it. A rule without a Fine
+// NeedsOriginal reports whether an entry lacks digests that the record's rule would have given it. A rule without a Fine
 // keeps no digest across a restart, so it does not miss one.
-func (r *Record) needsOriginal(entry Place) bool {
+func (r *Record) NeedsOriginal(entry Place) bool {
 	if r.Fine == (Fine{}) {
 		return r.Sum != 0 && entry.Sum == 0 && entry.Fine != Fine{}
 	}
@@ -33,12 +33,12 @@ func (t *Table) Redigest(batch []Record, original func(r *Record, entry Place) (
 		// The memory may have several copies of an id. If one turns out to differ, the next is asked for.
 		for r.Key != (Key{}) && (r.Sum != 0 || r.Fine != Fine{}) {
 			at, isStored := t.original(r)
-			if !isStored || !r.needsOriginal(at) {
+			if !isStored || !r.NeedsOriginal(at) {
 				break
 			}
 			var isKnown bool
 			at.Sum, at.Fine, isKnown = original(r, at)
-			if !isKnown || r.needsOriginal(at) {
+			if !isKnown || r.NeedsOriginal(at) {
 				break
 			}
 			if t.memory != nil {

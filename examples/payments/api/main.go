@@ -74,7 +74,8 @@ func pay(ctx context.Context, producer sarama.SyncProducer, p payment) (status i
 	// Ask first, to answer a repeat or a conflict at once. Without an answer, it is always safe to send.
 	before, err := ask(ctx, p.Account, value)
 	known = before
-	if err != nil || before.MustSend {
+	// A conflict need not be sent, since this API refuses it.
+	if err != nil || before.MustSend && before.Result != "conflict" {
 		message := &sarama.ProducerMessage{Topic: *topic, Key: sarama.StringEncoder(p.Account), Value: sarama.ByteEncoder(value)}
 		if _, _, err := producer.SendMessage(message); err != nil {
 			return 0, known, err

@@ -1,14 +1,27 @@
 package records
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
 
 // A log does not say when a record was stored, and its timestamp may have been in the future then. So Oncegate dates such a batch.
 // A record's timestamp is the batch's base timestamp plus the record's delta. Producers take a record's own time for the base,
 // but any other does as well. A dated batch has the time of its write there, and that is the time of none of its records.
-// Consumers get the same records with the same timestamps. A broker that compresses the batch anew drops the date.
+// Consumers get the same records with the same timestamps. A broker that has to compress the batch anew drops the date.
 
-// Dated returns the batch with a date, and without a producer id.
-func (b *Batch) Dated(now int64) ([]byte, error) {
+// topicCodecs has the values of compression.type, other than producer.
+var topicCodecs = map[string]kgo.CompressionCodecType{
+	"uncompressed": kgo.CodecNone, "gzip": kgo.CodecGzip, "snappy": kgo.CodecSnappy, "lz4": kgo.CodecLz4, "zstd": kgo.CodecZstd,
+}
+
+// Dated returns the batch with a date, and without a producer id. It has the codec of the topic's compression.type, if that names one.
+func (b *Batch) Dated(now int64, compression string) ([]byte, error) {
+	codec, isNamed := topicCodecs[compression]
+	if !isNamed {
+		codec = b.codec()
+	}
 	taken := make(map[int64]bool)
 	for i := range b.records {
 		taken[b.timestamp(i)] = true
@@ -16,7 +29,7 @@ func (b *Batch) Dated(now int64) ([]byte, error) {
 	for taken[now] {
 		now--
 	}
-	return b.encode(b.indexes(func(int) bool { return true }), now)
+	return b.encode(b.indexes(func(int) bool { return true }), now, codec)
 }
 
 // Date returns the time at which a dated batch was written.

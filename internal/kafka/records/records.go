@@ -311,7 +311,11 @@ func (b *Batch) Subset(keep func(i int) bool) ([]byte, error) {
 	if len(kept) == 0 {
 		return nil, errors.New("no record of the batch is kept")
 	}
-	return b.encode(kept, b.timestamp(kept[0])) // the time of a record that is left out would look like a date; see dated.go
+	return b.encode(kept, b.timestamp(kept[0]), b.codec()) // the time of a record that is left out would look like a date; see dated.go
+}
+
+func (b *Batch) codec() kgo.CompressionCodecType {
+	return kgo.CompressionCodecType(b.header.Attributes & 7)
 }
 
 func (b *Batch) timestamp(i int) int64 { return b.header.BaseTimestamp + b.records[i].timestampDelta }
@@ -326,7 +330,7 @@ func (b *Batch) indexes(keep func(i int) bool) (kept []int) {
 }
 
 // encode returns a batch of some records, whose timestamps count from base.
-func (b *Batch) encode(kept []int, base int64) ([]byte, error) {
+func (b *Batch) encode(kept []int, base int64, codec kgo.CompressionCodecType) ([]byte, error) {
 	size := 0
 	for _, i := range kept {
 		size += len(b.records[i].content) + maxRecordHead
@@ -343,7 +347,7 @@ func (b *Batch) encode(kept []int, base int64) ([]byte, error) {
 		raw = append(append(raw, body...), r.content...)
 		count++
 	}
-	if codec := kgo.CompressionCodecType(b.header.Attributes & 7); codec != 0 {
+	if codec != kgo.CodecNone {
 		var err error
 		raw, err = compress(raw, codec)
 		if err != nil {
@@ -351,7 +355,7 @@ func (b *Batch) encode(kept []int, base int64) ([]byte, error) {
 		}
 	}
 	batch := kmsg.RecordBatch{
-		PartitionLeaderEpoch: b.header.LeaderEpoch, Magic: 2, Attributes: b.header.Attributes,
+		PartitionLeaderEpoch: b.header.LeaderEpoch, Magic: 2, Attributes: b.header.Attributes&^7 | int16(codec),
 		LastOffsetDelta: count - 1, FirstTimestamp: base, MaxTimestamp: b.header.MaxTimestamp,
 		NumRecords: count, Records: raw,
 	}

@@ -143,7 +143,7 @@ func TestSubset(t *testing.T) {
 			rt.Fatalf("a subset has the date %d", at)
 		}
 		now := 1<<40 + rapid.Int64Range(-1000, 1000).Draw(rt, "now")
-		if out, err = got.Dated(now); err != nil {
+		if out, err = got.Dated(now, rapid.SampledFrom([]string{"producer", "uncompressed", "lz4", "zstd"}).Draw(rt, "topic")); err != nil {
 			rt.Fatal(err)
 		}
 		got = decode(rt, out)

@@ -4,8 +4,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
 // aheadBy returns messages with these ids from a producer whose clock is ahead.
@@ -49,4 +53,16 @@ func TestADateCostsNoBatchThatFits(t *testing.T) {
 	Expect(t, "batches that were too large", r.TooLarge.Load(), 1)
 	Expect(t, "repeats", stored(t, r.Rig, sent), 0)
 	Expect(t, "the next message", stored(t, r.Rig, aheadBy(0, "d")), 1)
+}
+
+// A broker drops the date if it has to compress the batch anew.
+func TestADatedBatchHasItsTopicsCodec(t *testing.T) {
+	t.Parallel()
+	r := podOn(t, fake.Start(t), ByHeader, filling)
+	_, err := kadm.NewClient(r.Client(t)).CreateTopic(t.Context(), Partitions, 1, map[string]*string{"compression.type": new("lz4")}, Topic)
+	Expect(t, "creating the topic", err, nil)
+	stored(t, r, aheadBy(0, "a"))
+	stored(t, r, aheadBy(time.Minute, "b"))
+	log := r.ReadLog(t, 2)
+	Expect(t, "the codecs", []uint8{log[0].Attrs.CompressionType(), log[1].Attrs.CompressionType()}, []uint8{0, uint8(kgo.CodecLz4)})
 }

@@ -70,7 +70,7 @@ func TestLookupTellsWhatTheTopicHas(t *testing.T) {
 		write(t, r, "k=1#a", "k=1#a k=2#b") // asking has claimed nothing
 		repeated := r.RuleStates()[0].Repeated
 		expectAnswers(t, r, map[string]string{
-			"k=2#b": "stored at 1", "k=3#b": "conflict at 1", "j=2#b": "conflict at 1", "k=2#c": "new, send", "k=2": "no-id, send",
+			"k=2#b": "stored at 1", "k=3#b": "conflict at 1, send", "j=2#b": "conflict at 1, send", "k=2#c": "new, send", "k=2": "no-id, send",
 			"#b": "stored at 1, send", "#c": "new, send", "#0": "no-id, send",
 		})
 		Expect(t, "another topic", answerTo(t, r, proxy.Question{Topic: "other", ID: "a"}), "no-rule, send")
@@ -90,7 +90,7 @@ func TestLookupKnowsWhatAnotherOncegateHasStored(t *testing.T) {
 	write(t, first, "k=1#a j=1#b j")
 	awaitAnswer(t, second, "k=1#a", "stored at 0")
 	expectAnswers(t, first, map[string]string{"k=2#a": "stored at 0"})
-	expectAnswers(t, second, map[string]string{"k=2#a": "conflict at 0", "j=1#b": "stored at 1, send"})
+	expectAnswers(t, second, map[string]string{"k=2#a": "conflict at 0, send", "j=1#b": "stored at 1, send"})
 	if a, _ := second.LookUp(t.Context(), about("#a")); time.Until(a.KnownUntil).Round(10*time.Minute) != time.Hour {
 		t.Errorf("known until %v", a.KnownUntil)
 	}
@@ -178,7 +178,6 @@ func TestLookupForgetsADeletedTopic(t *testing.T) {
 	write(t, r, "k=1#a")
 	expectAnswers(t, r, map[string]string{"k=1#a": "stored at 0"})
 	r.RemakeTopic(t)
-	time.Sleep(time.Second)
 	if got := answerTo(t, r, about("k=1#a")); got != "error" && got != "new, send" {
 		t.Errorf("in the new topic: %s", got)
 	}
@@ -204,4 +203,27 @@ func TestLookupReadsAvro(t *testing.T) {
 	message := &identity.Record{Key: []byte("k"), Value: ValueFor("1:b")}
 	Expect(t, "the message", answerTo(t, r, proxy.Question{Topic: Topic, Message: message}), "stored at 1")
 	expectAnswers(t, r, map[string]string{"#b": "stored at 1, send"})
+}
+
+// Such a topic is not filled. A sample shows whether it has had ids before its rule.
+func TestLookupOnACompactedTopicWithAStore(t *testing.T) {
+	t.Parallel()
+	r := newTopicRig(t, "compact", func(c *proxy.Config) { Sharing(t, redis.Start(t))(c); filling(c) })
+	r.WatchEarlierIDs()
+	awaitAnswer(t, r, "k=1#a", "new, send")
+	write(t, r, "k=1#a")
+	awaitAnswer(t, r, "k=2#b", "new, send")
+	emptied := podOn(t, r.Broker, Sharing(t, redis.Start(t)), filling)
+	emptied.WatchEarlierIDs()
+	expectAnswers(t, emptied, map[string]string{"k=1#a": "error"})
+}
+
+// STATE_DIR keeps no digest for a rule that drops its conflicts.
+func TestLookupReadsAnOriginalAfterARestart(t *testing.T) {
+	t.Parallel()
+	state := stateIn(t.TempDir())
+	first := NewRig(t, ByHeader, state)
+	write(t, first, "k=1#a")
+	first.Shutdown(t.Context())
+	expectAnswers(t, podOn(t, first.Broker, ByHeader, state), map[string]string{"k=1#a": "stored at 0", "k=2#a": "conflict at 0, send"})
 }

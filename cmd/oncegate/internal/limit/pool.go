@@ -2,6 +2,7 @@
 package limit
 
 import (
+	"context"
 	"crypto/tls"
 	"net"
 	"net/http"
@@ -83,6 +84,24 @@ func Connections(n int) func(net.Conn, http.ConnState) {
 			pool.Leave(c)
 		}
 	}
+}
+
+type connKey struct{}
+
+// WithConn is a hook for http.Server.ConnContext, which Requests needs.
+func WithConn(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, c)
+}
+
+// Requests lets h answer at most n requests at a time. If one more arrives, the connection of the oldest is closed.
+func Requests(n int, h http.Handler) http.Handler {
+	pool := NewPool(n)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c := r.Context().Value(connKey{}).(net.Conn)
+		pool.Take(c, 1, func() { closeNow(c) })
+		defer pool.Leave(c)
+		h.ServeHTTP(w, r)
+	})
 }
 
 // closeNow closes a connection without the closing message of TLS, which may block.

@@ -38,13 +38,23 @@ func Serve(l net.Listener, setting string, h http.Handler, log *zap.Logger) (sto
 
 // httpServer returns a server with limits, because strangers may reach it.
 func httpServer(h http.Handler) *http.Server {
+	// A program may keep a pool of connections for the lookup, which has a limit of its own. Other answers can be large.
+	const connections, otherRequests = 512, 32
+	others := limit.Requests(otherRequests, h)
 	return &http.Server{
-		Handler:        h,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == messagePath || r.URL.Path == idPath {
+				h.ServeHTTP(w, r)
+			} else {
+				others.ServeHTTP(w, r)
+			}
+		}),
+		ConnContext:    limit.WithConn,
 		ReadTimeout:    5 * time.Second,
 		WriteTimeout:   10 * time.Second,
 		IdleTimeout:    2 * time.Minute,
 		MaxHeaderBytes: 8 << 10,
-		ConnState:      limit.Connections(32),
+		ConnState:      limit.Connections(connections),
 	}
 }
 

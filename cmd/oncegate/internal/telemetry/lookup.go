@@ -22,6 +22,8 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 )
 
+const messagePath, idPath = "/api/message", "/api/id"
+
 // Limits of the lookup.
 const (
 	maxValueBytes = 2 << 20
@@ -45,8 +47,8 @@ type lookup struct {
 func (s *Server) ServeLookup(local bool) {
 	l := &lookup{status: s.status, room: semaphore.NewWeighted(lookupBytes)}
 	g := guard{local: local, what: "the lookup answers", setting: "LOOKUP"}
-	s.mux.Handle("POST /api/message", g.protect(l.serve(readMessage)))
-	s.mux.Handle("GET /api/id", g.protect(l.serve(readID)))
+	s.mux.Handle("POST "+messagePath, g.protect(l.serve(readMessage)))
+	s.mux.Handle("GET "+idPath, g.protect(l.serve(readID)))
 }
 
 // serve returns a handler for the questions that read gets from a request.

@@ -1,6 +1,9 @@
 package telemetry
 
 import (
+	"bufio"
+	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -89,5 +92,34 @@ func TestLookupDoesNotGuessAfterALogWentBack(t *testing.T) {
 	notice.LogWentBack.Log(r.server.Warnings.Read(zap.NewNop()), zap.String("topic", topic))
 	if code, answer := r.lookUp("127.0.0.1", "id?topic=orders&id=a", ""); code != 503 || !strings.Contains(answer, "gone back") {
 		t.Errorf("got %d %s", code, answer)
+	}
+}
+
+func TestAProgramMayKeepAPoolOfConnections(t *testing.T) {
+	t.Parallel()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(Serve(listener, "ADMIN_ADDRESS", newLookup(t).server, zap.NewNop()))
+	var pool []net.Conn
+	for range 100 {
+		c, err := net.Dial("tcp", listener.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		pool = append(pool, c)
+		fmt.Fprint(c, "GET /api/id?topic=clicks&id=a HTTP/1.1\r\nHost: localhost\r\n\r\n")
+	}
+	for round := range 2 {
+		for n, c := range pool {
+			response, err := http.ReadResponse(bufio.NewReader(c), nil)
+			if err != nil {
+				t.Fatalf("round %d, connection %d: %v", round, n, err)
+			}
+			response.Body.Close()
+			fmt.Fprint(c, "GET /api/id?topic=clicks&id=a HTTP/1.1\r\nHost: localhost\r\n\r\n")
+		}
 	}
 }

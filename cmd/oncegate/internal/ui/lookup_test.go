@@ -33,7 +33,7 @@ func TestTheSearchBoxFindsAnID(t *testing.T) {
 	const says = `document.getElementById('lookup').innerText.replace(/\s+/g, ' ').includes(%q)`
 	for id, texts := range map[string][]string{
 		" a+b <i> ": {"Stored: partition 0 has a message with this id, at offset 1. The id is known until", "--topic payments --id 'a+b <i>'"},
-		"pay-2":     {"Not known: no message", "oncegate find --brokers " + broker.ListenAddrs()[0] + " --topic payments --id pay-2"},
+		"pay-2":     {"Not known: the rule", "oncegate find --brokers " + broker.ListenAddrs()[0] + " --topic payments --id pay-2"},
 	} {
 		eval[string](b, `document.getElementById('lookup-id').value = ''`)
 		b.do(chromedp.SendKeys("#lookup-id", id+"\r"))

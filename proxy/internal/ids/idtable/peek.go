@@ -12,8 +12,7 @@ import (
 
 // This file says what is known of an id, and claims nothing.
 
-// Peek returns the entry of the first of a batch's records that has one, or nil. recordKey is 0 if no mark is wanted. If an id is
-// stored, the batch gets a table of its own, with only that id.
+// Peek returns the entry of the first of a batch's records that has one, or nil. recordKey is 0 if no mark is wanted.
 func (k *Keys) Peek(ctx context.Context, kb *Batch, recordKey uint64) (e *redisstore.Entry, err error) {
 	if k.Store != nil {
 		if e, err = redisstore.Peek(ctx, k.Store, kb.TopicID, kb.Records, recordKey); err != nil {
@@ -25,12 +24,7 @@ func (k *Keys) Peek(ctx context.Context, kb *Batch, recordKey uint64) (e *rediss
 	if e == nil {
 		e = k.peekInMemory(kb)
 	}
-	if e == nil || !e.Stored {
-		return e, nil
-	}
-	kb.Records = kb.Records[e.Record:][:1]
-	kb.Table, _ = keys.Shared(kb.Records, []keys.Held{e.Held}, keys.Slot{})
-	if recordKey != 0 {
+	if e != nil && e.Stored && recordKey != 0 {
 		kb.Identity.Partition = e.Place.Partition
 		kb.sharedMarks = map[uint64]replay.Mark{recordKey: e.Mark}
 		e.Mark = k.store.markOf(kb, recordKey)
@@ -70,6 +64,7 @@ func (k *Keys) KnowsWindow(kb *Batch) (isWhole bool, epoch uint64) {
 		}
 		filled = append(filled, state)
 	}
+	k.earlier.watch(kb.Topic, [16]byte{})
 	watched := k.earlier.only(kb.Topic, kb.TopicID)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -77,5 +72,15 @@ func (k *Keys) KnowsWindow(kb *Batch) (isWhole bool, epoch uint64) {
 	if rules.Of(kb.Topic) != kb.Rule {
 		return false, epoch
 	}
-	return k.knownSince(rules.index(kb.Topic), now, filled, watched) <= startOf(k.WindowOf(kb.Rule).Milliseconds(), now), epoch
+	i := rules.index(kb.Topic)
+	if k.knownSince(i, now, filled, watched) <= startOf(k.WindowOf(kb.Rule).Milliseconds(), now) {
+		return true, epoch
+	}
+	// A topic that is not filled may have had no ids before its rule. The verdict trusts the same sample.
+	t := watched[kb.Topic]
+	lostAt := max(k.shareOf(i).Whole(), k.store.completeSince(now))
+	if t.isWritten {
+		lostAt = max(lostAt, t.since)
+	}
+	return filled == nil && t.rule == kb.Rule.id() && t.isDone && t.missedAt == 0 && lostAt <= t.sampledAt, epoch
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/keys"
@@ -42,7 +41,7 @@ const (
 // Answer has no content of any message.
 type Answer struct {
 	Result Result `json:"result"`
-	// MustSend is false only if a write would skip the message. An id alone can't show that nothing is lost by that.
+	// MustSend is false only if nothing is lost without the message. A conflict is lost unless it is sent, or its sender is told.
 	MustSend   bool      `json:"must_send"`
 	Partition  *int32    `json:"partition,omitempty"`
 	Offset     *int64    `json:"offset,omitempty"`
@@ -67,16 +66,16 @@ type Asker struct {
 }
 
 // settleTime is how long a question waits for a write or a reading that is under way. Nearly all end within it. Another
-// Oncegate tells the store of an outcome only after its client's success.
-const settleTime = time.Second
+// Oncegate may tell the store of an outcome a second after its client's success.
+const settleTime = 1500 * time.Millisecond
 
 // Ask answers a question.
 func (a *Asker) Ask(ctx context.Context, q Question) (Answer, error) {
 	began := time.Now()
-	for pause := 2 * time.Millisecond; ; pause *= 2 {
+	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		answer, err := a.askOnce(ctx, q)
 		isSettled := err != errIDsMissing && err != errNewTopic && answer.Result != Pending
-		if isSettled || time.Since(began)+pause > settleTime {
+		if isSettled || time.Since(began) > settleTime {
 			return answer, err
 		}
 		select {
@@ -99,7 +98,7 @@ func (a *Asker) askOnce(ctx context.Context, q Question) (_ Answer, err error) {
 	if kb.Rule == nil {
 		return toSend(NoRule, "no rule names this topic")
 	}
-	if kb.TopicID, err = a.Topics.idOf(ctx, q.Topic, anyAge); err != nil {
+	if kb.TopicID, err = a.Topics.idOf(ctx, q.Topic, time.Now().Add(-topicAge)); err != nil {
 		return Answer{}, err
 	}
 	kb.Identity = a.Keys.Identity(kb.Rule, kb.TopicID)
@@ -184,24 +183,23 @@ func readTyped(kb *idtable.Batch, typed string) (lack string, err error) {
 
 // judge answers for an id that is stored.
 func (a *Asker) judge(ctx context.Context, kb *idtable.Batch, entry *redisstore.Entry, hasMessage bool) (Answer, error) {
-	// A write asks the broker, too, before it skips a message.
-	if id, err := a.Topics.idOf(ctx, kb.Topic, recentEnough); err != nil {
+	// A write asks the broker, too, before it skips a message. An earlier word would lose a job that follows a topic's creation.
+	if id, err := a.Topics.idOf(ctx, kb.Topic, time.Now()); err != nil {
 		return Answer{}, err
 	} else if id != kb.TopicID {
 		return Answer{}, errNewTopic
 	}
-	if missing := a.Keys.MissingOriginals(kb); missing != nil {
-		found := slices.Clone(missing)
-		a.Originals.Find(ctx, &kb.Identity, found)
-		kb.NoteOriginals(missing, found)
-		a.Keys.MissingOriginals(kb) // that gives the table what was found
+	own, original := &kb.Records[entry.Record], entry.Place
+	if own.NeedsOriginal(original) || !own.Equals(original) && !own.Differs(original) {
+		found := []originals.Original{{Mark: own.Mark, Place: original}}
+		if a.Originals.Find(ctx, &kb.Identity, found); found[0].IsFound {
+			original = found[0].Place
+		}
 	}
-	own := &kb.Records[0]
-	original, _ := kb.Table.Place(own.Key)
 	answer := Answer{Result: Stored, Partition: &original.Partition}
 	if own.Differs(original) {
 		answer.Result = Conflict
-	} else if hasMessage && !own.Equals(original) {
+	} else if !own.Equals(original) {
 		return Answer{}, errUncompared
 	}
 	if original.Offset >= 0 {
@@ -211,7 +209,7 @@ func (a *Asker) judge(ctx context.Context, kb *idtable.Batch, entry *redisstore.
 		answer.KnownUntil = time.Unix(entry.Until/1000, 0).UTC()
 	}
 	answer.Reason = a.whyStoredAgain(ctx, kb, entry)
-	answer.MustSend = answer.Reason != "" || !hasMessage
+	answer.MustSend = answer.Reason != "" || answer.Result == Conflict || !hasMessage
 	return answer, nil
 }
 

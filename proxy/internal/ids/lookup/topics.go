@@ -33,13 +33,8 @@ type knownTopic struct {
 	askedAt time.Time
 }
 
-// How old a broker's word on a topic may be.
-const (
-	// anyAge is for an answer after which the caller sends its message.
-	anyAge = time.Minute
-	// recentEnough is for one after which it may drop it. Had it been sent a moment earlier, it would have been deleted, too.
-	recentEnough = time.Second
-)
+// topicAge is how old a broker's word on a topic may be, for an answer after which the caller sends its message.
+const topicAge = time.Minute
 
 var (
 	errNoLogin  = errors.New("clients log in to the brokers themselves, so Oncegate can't ask them; set UPSTREAM_SASL_MECHANISM")
@@ -51,40 +46,47 @@ var (
 // askTime limits a request that several questions share.
 const askTime = 3 * time.Second
 
-func (t *Topics) idOf(ctx context.Context, name string, maxAge time.Duration) ([16]byte, error) {
+// idOf returns the id that a topic has had at some time since then.
+func (t *Topics) idOf(ctx context.Context, name string, since time.Time) ([16]byte, error) {
 	seen := t.Seen(name)
 	t.mu.Lock()
 	known, _ := t.known.Get(name)
 	t.mu.Unlock()
-	if time.Since(known.askedAt) < maxAge && known.seen == seen {
-		return known.id, nil
+	if known.seen != seen {
+		known = knownTopic{}
 	}
-	answer := t.asking.DoChan(name, func() (any, error) { return t.ask(name, seen) })
-	select {
-	case a := <-answer:
-		return a.Val.([16]byte), a.Err
-	case <-ctx.Done():
-		return [16]byte{}, fmt.Errorf("the brokers don't answer: %w", ctx.Err())
+	for known.askedAt.Before(since) { // a request that is shared may have begun too early
+		select {
+		case answer := <-t.asking.DoChan(name, func() (any, error) { return t.ask(name, seen) }):
+			if answer.Err != nil {
+				return [16]byte{}, answer.Err
+			}
+			known = answer.Val.(knownTopic)
+		case <-ctx.Done():
+			return [16]byte{}, fmt.Errorf("the brokers don't answer: %w", ctx.Err())
+		}
 	}
+	return known.id, nil
 }
 
-func (t *Topics) ask(name string, seen [16]byte) (id [16]byte, err error) {
+func (t *Topics) ask(name string, seen [16]byte) (known knownTopic, err error) {
 	if t.Cluster.Guarded() {
-		return id, errNoLogin
+		return known, errNoLogin
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), askTime)
 	defer cancel()
-	askedAt, kafka := time.Now(), filling.Kafka{Client: t.Client, Cluster: t.Cluster}
-	if id, err = kafka.IDOf(ctx, name); err != nil {
-		return id, fmt.Errorf("the brokers don't answer: %w", err)
-	} else if id == [16]byte{} {
-		return id, errNoTopic
+	known = knownTopic{seen: seen, askedAt: time.Now()}
+	kafka := filling.Kafka{Client: t.Client, Cluster: t.Cluster}
+	if known.id, err = kafka.IDOf(ctx, name); err != nil {
+		return known, fmt.Errorf("the brokers don't answer: %w", err)
+	} else if known.id == [16]byte{} {
+		return known, errNoTopic
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.known.Min = 1000
-	t.known.Put(name, knownTopic{id, seen, askedAt})
-	return id, nil
+	t.known.Put(name, known)
+	return known, nil
 }
 
 // askPolicy reports whether a topic is compacted.

@@ -180,8 +180,9 @@ function fillRule(item, [r, inDoubt]) {
   const [title, figures, among, keys, doubt, letters, filling] = item.children;
   const observes = r.mode === 'observe', options = ['conflict', 'missing'].filter(name => r[name] === 'reject');
   const dead = r.dead_letters, commands = dead?.restore ?? [];
+  const keepsAll = dead && !dead.topic.startsWith('oncegate-skipped.'); // Oncegate's own topics get only conflicts
   put(title.children[0], r.rule);
-  put(title.children[1], [r.mode, ...(r.compare ? [`compare=${r.compare}`] : []), ...options.map(name => `${name}=reject`), ...(dead ? [`dead-letter=${dead.topic}`] : [])].join(' '));
+  put(title.children[1], [r.mode, ...(r.compare ? [`compare=${r.compare}`] : []), ...options.map(name => `${name}=reject`), ...(keepsAll ? [`dead-letter=${dead.topic}`] : [])].join(' '));
   title.children[1].className = `mode ${r.mode}`;
   list(figures, 'figure', [
     ['Messages', r.stored + r.left_out + r.repeated + r.no_id + r.rejected],
@@ -194,7 +195,7 @@ function fillRule(item, [r, inDoubt]) {
   put(among, [
     r.conflicts > 0 && `${plural(r.conflicts, 'conflict', 'conflicts')} among them: a known id, but ${r.compare ? 'a difference in the compared parts' : 'other content'}.`,
     ...sampledOf(r.sampled_repeats),
-    dead?.written > 0 && `Skipped messages are kept in ${dead.topic}.`,
+    dead?.written > 0 && `${keepsAll ? 'Skipped messages' : 'Conflicts'} are kept in ${dead.topic}.`,
     Number.isInteger(dead?.open_conflicts) && `Open conflicts: ${dead.open_conflicts > 10000 ? 'more than 10,000' : number(dead.open_conflicts)}.`,
   ].filter(Boolean).join(' '));
   among.className = inDoubt && r.conflicts > 0 ? 'among odd' : 'among';
@@ -400,7 +401,7 @@ function sentenceFor(a) {
   const until = a.known_until ? ` The id is known until ${new Date(a.known_until).toLocaleString()}.` : '';
   return {
     stored: `Stored: partition ${a.partition} has a message with this id${offset}.${until}`,
-    new: 'Not known: no message with this id was stored within the rule’s window.',
+    new: 'Not known: the rule has not seen this id within its window. An older message, or one that is marked as a new delivery, is found only by the command.',
     pending: 'Pending: a write with this id has begun, and its outcome is not known yet.',
     'no-id': `That counts as no id: ${a.reason}.`,
     'no-rule': `Oncegate keeps no ids here: ${a.reason}.`,
