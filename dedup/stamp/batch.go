@@ -6,6 +6,7 @@ import "slices"
 // value is a batch of which nothing was sent.
 type Batch struct {
 	Place  Place
+	Link   Link
 	Slot   Slot
 	Sent   bool  // at least one of its records went upstream
 	State  State // what is known of the records that were sent
@@ -91,10 +92,12 @@ func (t *Table) Abandon(c *Copy) {
 // records to Read.
 func (t *Table) Miss(b *Batch, now int64) (unread bool) {
 	t.Return(b.Claims)
+	noteLink(b.Claims, b.Link)
 	if !b.Sent || b.refused || b.Copy != nil {
 		return false
 	}
 	b.Copy = t.Open(b.Place, b.Slot, b.State, b.Offset, now)
+	b.Copy.link = b.Link
 	return true
 }
 

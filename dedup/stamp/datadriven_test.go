@@ -66,6 +66,7 @@ func parse(word string) Record {
 func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	place := Place{Client: "app", Topic: 1}
 	offset := int64(-1)
+	var link Link
 	var words []string
 	for _, a := range td.CmdArgs {
 		switch {
@@ -73,6 +74,8 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 			words = append(words, a.Key)
 		case a.Key == "client":
 			place.Client = a.Vals[0]
+		case a.Key == "connection":
+			link = Link(digest(a.Vals[0]))
 		case a.Key == "offset":
 			offset, _ = strconv.ParseInt(a.Vals[0], 10, 64)
 		default:
@@ -100,7 +103,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		return "ok\n"
 	}
 	if td.Cmd == "send" || td.Cmd == "late" { // late: the client has closed the connection
-		s := &said{gone: td.Cmd == "late", Batch: Batch{Place: place}, n: len(d.said) + 1, words: words}
+		s := &said{gone: td.Cmd == "late", Batch: Batch{Place: place, Link: link}, n: len(d.said) + 1, words: words}
 		for _, w := range words {
 			s.records = append(s.records, parse(w))
 		}
@@ -200,7 +203,7 @@ func (d *dialogue) filled(c *Copy, state State, offset int64) {
 }
 
 func (d *dialogue) submit(s *said) {
-	v := d.table.Submit(Question{Place: s.Place, Records: s.records, Gone: s.gone, Sure: true, Tail: s.tail})
+	v := d.table.Submit(Question{Place: s.Place, Records: s.records, Gone: s.gone, Link: s.Link, Sure: true, Tail: s.tail})
 	s.waiting = v.Kind == Wait || v.Kind == Ask || v.Kind == Read || v.Kind == Search || v.Kind == Fill && !v.Whole
 	claimed := func(i int) bool { return i < len(v.Claims) && v.Claims[i].Copy != nil }
 	var old, rest []string

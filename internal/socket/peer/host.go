@@ -14,3 +14,10 @@ func HostOf(client net.Conn) string {
 	}
 	return host
 }
+
+// IsDirect reports whether a connection runs between two loopback addresses of the kernel, so that no network can delay it.
+// A service mesh connects from a loopback address, but not to one.
+func IsDirect(client net.Conn) bool {
+	tcp, ok := inner(client).(*net.TCPConn)
+	return ok && HostOf(tcp) == Loopback && tcp.LocalAddr().(*net.TCPAddr).IP.IsLoopback()
+}

@@ -48,6 +48,9 @@ func (s *Pipeline) Miss(p *step.Request, all Missed) Missed { return s.stamping.
 // ClientGone is called when the client has gone. The lock must not be released between Miss and ClientGone.
 func (s *Pipeline) ClientGone() { s.stamping.ClientGone() }
 
+// NoteClosed makes the client's other connections wait for this one's unread requests.
+func (s *Pipeline) NoteClosed(isDirect bool) { s.stamping.NoteClosed(isDirect) }
+
 // ReadMissed is called after the connection is unlocked.
 func (s *Pipeline) ReadMissed(all Missed) { s.stamping.ReadMissed(all) }
 

@@ -1,7 +1,6 @@
 package nonidempotent_test
 
 import (
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -124,10 +123,10 @@ func TestBrokerRemembersOnlyTheLastBatch(t *testing.T) {
 	Expect(t, "log", c.Values(), "wab")
 }
 
-// A client closes its connection with a backlog. If its broker is silent, it has given up, and may write newer values.
+// A client closes its connection with a backlog. Its program may have exited, so all is written, however slow the broker is.
 func TestBacklogOfAClientThatGivesUp(t *testing.T) {
 	t.Parallel()
-	for silence, stored := range map[time.Duration]int{10 * time.Millisecond: 8, 3 * time.Second: 5} {
+	for _, silence := range []time.Duration{10 * time.Millisecond, 3 * time.Second} {
 		t.Run(silence.String(), func(t *testing.T) {
 			InBubble(t, func(t *testing.T, b *Bubble) {
 				const words = "a b c d e f g h"
@@ -144,10 +143,7 @@ func TestBacklogOfAClientThatGivesUp(t *testing.T) {
 				synctest.Wait()
 				close(release)
 				r.AwaitSessions(t, 0)
-				all, log := "w"+strings.ReplaceAll(words, " ", ""), r.Dial(t).Values()
-				if !strings.HasPrefix(all[:1+stored], log) || stored == 8 && log != all {
-					t.Errorf("the log is %q", log)
-				}
+				Expect(t, "log", r.Dial(t).Values(), "wabcdefgh")
 			})
 		})
 	}
@@ -175,6 +171,7 @@ func TestBatchesOfAClientThatGaveUpWaitForARetry(t *testing.T) {
 				c.SendAtOnce(Singles(-1, -1, "a b"))
 				time.Sleep(3 * time.Second)
 				c.Conn.Close()
+				time.Sleep(time.Minute) // Oncegate gives up, too
 				r.AwaitSessions(t, 0)
 				isSilent.Store(false)
 				c = r.Dial(t)

@@ -65,14 +65,18 @@ func (o *outbox) probe(b []byte, patience time.Duration) {
 // checkForDisconnect records the client's disconnect if a backlog hides it. Only one byte of each response
 // can be sent early; mayProbe says whether checkForDisconnect may use that byte.
 func (o *outbox) checkForDisconnect(now int64, mayProbe bool) {
-	if o.s.client.MissesRecorded.Load() || !o.hasBacklog(now) {
+	if o.s.client.MissesRecorded.Load() {
+		return
+	}
+	// Lost packets hide a close, too. Before a new connection writes, the kernel can rule that out for a client on this machine.
+	if isAsked := mayProbe && peer.IsDirect(o.s.socket); !o.hasBacklog(now) && !isAsked {
 		return
 	}
 	end, known := o.s.cfg.Neighbour(o.s.socket)
 	switch {
 	case end.Closed || o.s.client.Disconnected.Load():
 		o.noteDisconnect()
-	case !known && mayProbe:
+	case !known && mayProbe && o.hasBacklog(now):
 		o.writeEarlyByte()
 	}
 }

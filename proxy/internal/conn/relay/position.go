@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"math"
 	"sync/atomic"
 
 	"github.com/oncegate/oncegate/internal/socket/peer"
@@ -43,6 +44,8 @@ func (c conn) Mark() step.Mark {
 func (c conn) HasPassed(m step.Mark) bool {
 	return c.s.position.routed.Load() >= m.Bytes || c.s.position.idles.Load() != m.Idles
 }
+
+func (c conn) IsReading() bool { return c.s.position.routed.Load() != math.MaxInt64 }
 
 // unread returns how many of the client's bytes wait in the kernel.
 func (s *Session) unread() int {

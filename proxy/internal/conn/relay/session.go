@@ -78,6 +78,7 @@ func New(ctx context.Context, cfg *Config, from Accepted) *Session {
 		s.up.flush()
 	}
 	s.out.s, s.out.arrived = s, sync.OnceValue(s.out.lastArrived)
+	s.out.noteClosed = sync.OnceFunc(s.out.recordClose)
 	r := &s.reader
 	r.s, r.in = s, frame.New(s.socket, cfg.MaxFrame, cfg.FrameTimeout, r.flush)
 	r.in.AfterStop, r.in.Short = r.afterStop, r.isTokenDue

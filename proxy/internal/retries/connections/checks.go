@@ -66,9 +66,7 @@ func (w *Writer) suspects(at *writing) (links []dedup.Link) {
 
 // NoteBacklog records whether a client's connection has so many unread requests that they may hide its end.
 func (ws *Table) NoteBacklog(client string, link dedup.Link, has bool) {
-	ws.mu.Lock()
-	w := ws.all[client]
-	ws.mu.Unlock()
+	w := ws.find(client)
 	if w == nil {
 		return
 	}

@@ -14,13 +14,12 @@ import (
 
 // mayDrop reports whether a retry need not be sent, since its client has closed the connection. But the later batches
 // of that connection are forwarded, and must not overtake a first attempt that has stored nothing. So the retry of
-// such an attempt goes on, unless the client has come back on another connection.
+// such an attempt goes on, unless another connection has overtaken it.
 func (s *Step) mayDrop(p *step.Request, r *retry) bool {
 	if !r.fillsGap {
 		return s.client.Disconnected.Load()
 	}
-	isNewest, _ := s.registerWrite(p)
-	return !isNewest
+	return s.isOvertaken(p)
 }
 
 // drop carries out a Drop verdict with its claims. If isDecided is false, the batch has to be submitted again.
