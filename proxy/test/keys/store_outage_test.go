@@ -1,6 +1,7 @@
 package keys_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/kit/batches"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tier"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -54,6 +56,39 @@ func TestBatchesWaitForTheStoreInTheirOrder(t *testing.T) {
 	server.Restart(t)
 	Expect(t, "codes", codes(), []int16{0, 0, 0, 0})
 	Expect(t, "values", r.Values(t), "abcd")
+}
+
+// Producers go on sending while the store is down. Their backlogs must stay with them, and leave the memory to the others.
+func TestProducersThatWaitForTheStoreHoldUpNobodyElse(t *testing.T) {
+	t.Parallel()
+	const producers, size = 8, 100 << 10
+	server := redis.Start(t)
+	r := NewRig(t, Sharing(t, server), Patient, func(c *proxy.Config) { c.MemoryBudget = 6 * size })
+	Expect(t, "with the store", r.Dial(t).Produce(rows("k=a#0"))[0].Code, 0)
+	server.Kill()
+	large := func(topic, id string) *kmsg.ProduceRequest {
+		record := kmsg.Record{Value: make([]byte, size), Headers: []kmsg.Header{{Key: "id", Value: []byte(id)}}}
+		req := ProduceRequest(9, -1, Batch{})
+		req.Topics[0].Topic, req.Topics[0].Partitions[0].Records = topic, batches.Of(batches.Plain(), record)
+		return req
+	}
+	var backlogs sync.WaitGroup
+	for n := range producers {
+		c, first := r.Dial(t), rows(fmt.Sprintf("k=b#first%d", n))
+		codes := sendAll(c, first)
+		Eventually(t, "its first batch waits", func() bool { return r.KeyStats().StoreDown && r.SessionOf(t, c).Client().WaitsForStore() })
+		backlogs.Go(func() {
+			backlog := []*kmsg.ProduceRequest{large(Topic, fmt.Sprint("second", n)), large(Topic, fmt.Sprint("third", n))}
+			later := sendAll(c, backlog...)
+			Expect(t, "codes", append(codes(), later()...), []int16{0, 0, 0})
+		})
+	}
+	time.Sleep(200 * time.Millisecond) // Oncegate would have read the backlogs by now
+	other := r.Dial(t)
+	other.Ask(CreateTopic("plain"))
+	Expect(t, "a topic without a rule", other.Produce(large("plain", "x"))[0].Code, 0)
+	server.Restart(t)
+	backlogs.Wait()
 }
 
 // A batch without ids is refused when it arrives, again and again. So its client still has it, and it can't have gone through

@@ -46,8 +46,7 @@ func (r *requestReader) read() error {
 		}
 		cost := int64(0)
 		if size > frame.MinChunk && !r.in.Buffered(frame.LengthPrefix+size) {
-			r.noteServing()
-			cost, err = r.s.memory.TakeInSteps(int64(size))
+			cost, err = r.takeMemory(size)
 			if err != nil {
 				return err
 			}
@@ -72,6 +71,17 @@ func (r *requestReader) read() error {
 			return err
 		}
 	}
+}
+
+// takeMemory takes the memory for a large request that has not arrived completely.
+func (r *requestReader) takeMemory(size int) (cost int64, err error) {
+	r.noteServing()
+	waited, err := r.s.pipe.Writers().AwaitStalled()
+	if err != nil {
+		return 0, err
+	}
+	r.in.Excuse(waited)
+	return r.s.memory.TakeInSteps(int64(size))
 }
 
 // checkSize refuses frames that are too short or too long.
