@@ -37,7 +37,7 @@ func TestRetriesAfterAHangCountAsUnsure(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			InBubble(t, func(t *testing.T, b *Bubble) {
 				r, release := hangingRig(t, b, c.rule)
-				now := time.Now().UnixMilli()
+				now := time.Now().UnixMilli() + 1 // a whole second would prove no retry
 				batches := []Batch{Plain(0, "ab", now), Plain(0, "cd", now), Plain(0, "ef", now)}
 				first := r.Dial(t)
 				for _, batch := range batches {

@@ -46,7 +46,7 @@ func (t *Table) TakeAttempt(c *Copy, retry []Record) []byte {
 	if a.copy != c || c.State != Taken {
 		return nil
 	}
-	claims, _, _ := t.places[c.Place].match(retry)
+	claims, _, _ := t.places[c.Place].match(retry, false)
 	if others := func(claim Claim) bool { return claim.Copy != c }; len(slices.DeleteFunc(claims, others)) < len(c.Records) {
 		return nil
 	}

@@ -18,6 +18,11 @@ type Batch struct {
 	// or has one.
 	Copy *Copy
 
+	// LeftEarly is set if its client has closed the connection within ShortestTimeout. It then has seen no failure.
+	LeftEarly bool
+	// HasFineTimes is set if IsFineTime was true for an earlier batch of its connection and partition.
+	HasFineTimes bool
+
 	refused bool // surely not stored
 	refill  bool // written into the slot of an older batch
 }
@@ -93,11 +98,14 @@ func (t *Table) Abandon(c *Copy) {
 func (t *Table) Miss(b *Batch, now int64) (unread bool) {
 	t.Return(b.Claims)
 	noteLink(b.Claims, b.Link)
+	if b.LeftEarly {
+		t.RequireProof(b.Claims...)
+	}
 	if !b.Sent || b.refused || b.Copy != nil {
 		return false
 	}
 	b.Copy = t.Open(b.Place, b.Slot, b.State, b.Offset, now)
-	b.Copy.link = b.Link
+	b.Copy.link, b.Copy.leftEarly, b.Copy.hasFineTimes = b.Link, b.LeftEarly, b.HasFineTimes
 	return true
 }
 

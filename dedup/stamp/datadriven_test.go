@@ -12,7 +12,7 @@ import (
 )
 
 // The dialogues in testdata are the rules. "send" is a batch of a client. Its records are
-// words. A record may have a key (key:value) and a timestamp (value@7). The expected text is
+// words. A record may have a key (key:value) and a timestamp (value@7), which is 1 otherwise. The expected text is
 // the table's decision. A batch that has to wait is submitted again after each event.
 func TestRules(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -53,7 +53,7 @@ func digest(word string) (sum uint64) {
 
 func parse(word string) Record {
 	content, at, timed := strings.Cut(word, "@")
-	r := Record{Sum: digest(content)}
+	r := Record{Sum: digest(content), Time: 1}
 	if key, _, ok := strings.Cut(content, ":"); ok {
 		r.Key = digest(key)
 	}
@@ -102,8 +102,8 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		d.topic = words[0]
 		return "ok\n"
 	}
-	if td.Cmd == "send" || td.Cmd == "late" { // late: the client has closed the connection
-		s := &said{gone: td.Cmd == "late", Batch: Batch{Place: place, Link: link}, n: len(d.said) + 1, words: words}
+	if td.Cmd == "send" || td.Cmd == "late" || td.Cmd == "hasty" { // late: the client has closed the connection; hasty: without waiting
+		s := &said{gone: td.Cmd != "send", Batch: Batch{Place: place, Link: link, LeftEarly: td.Cmd == "hasty"}, n: len(d.said) + 1, words: words}
 		for _, w := range words {
 			s.records = append(s.records, parse(w))
 		}
@@ -126,7 +126,8 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		d.table.Answer(&s.Batch, Unknown, -1)
 	case "refused":
 		d.table.Refuse(&s.Batch)
-	case "missed": // the client surely got no success for the batch
+	case "missed", "left": // the client surely got no success for the batch; left: it has not waited for one
+		s.LeftEarly = s.LeftEarly || td.Cmd == "left"
 		if d.table.Miss(&s.Batch, int64(n)) {
 			d.table.Read(s.Copy, s.sent)
 		}
@@ -203,7 +204,7 @@ func (d *dialogue) filled(c *Copy, state State, offset int64) {
 }
 
 func (d *dialogue) submit(s *said) {
-	v := d.table.Submit(Question{Place: s.Place, Records: s.records, Gone: s.gone, Link: s.Link, Sure: true, Tail: s.tail})
+	v := d.table.Submit(Question{Place: s.Place, Records: s.records, Gone: s.gone, LeftEarly: s.LeftEarly, Link: s.Link, Sure: true, Tail: s.tail})
 	s.waiting = v.Kind == Wait || v.Kind == Ask || v.Kind == Read || v.Kind == Search || v.Kind == Fill && !v.Whole
 	claimed := func(i int) bool { return i < len(v.Claims) && v.Claims[i].Copy != nil }
 	var old, rest []string

@@ -10,7 +10,7 @@
 //     client got an error, or its connection ended before the success reached it.
 //   - An equal record from the same client counts as the retry of an open copy. It claims
 //     the copy's receipt, gets a success, and is not sent upstream. A receipt answers only
-//     one retry.
+//     one retry. If the timestamps don't prove the retry, there are further conditions; see proof.go.
 //   - Without an open copy, a record is new.
 //
 // A client that never read its success looks like another process with an equal message. Neither timestamps nor waiting

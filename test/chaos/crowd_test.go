@@ -22,16 +22,17 @@ const (
 	passing = 2
 )
 
-// equalMessage returns a record that equals many others, and notes it in the history. Its
-// time is a whole second. All messages with its key have the same value, so that a later
-// one doesn't replace it.
+// equalMessage returns a record that equals many others, and notes it in the history. So does its
+// time, which changes once a second. A whole second would prove no retry. All messages with
+// its key have the same value, so that a later one doesn't replace it.
 func (r *run) equalMessage(rec referee.Record, partition int32) *kgo.Record {
 	key, value := fmt.Sprintf("%s/clicks %d", r.name, partition), "click"
 	if rec.Seq/equalEvery%2 == 0 {
 		key, value = fmt.Sprintf("%s/beats %d", r.name, partition), ""
 	}
 	r.history.SentEqual(rec, key, value)
-	return &kgo.Record{Key: []byte(key), Value: []byte(value), Partition: partition, Timestamp: time.Now().Truncate(time.Second)}
+	at := time.Now().Truncate(time.Second).Add(time.Millisecond)
+	return &kgo.Record{Key: []byte(key), Value: []byte(value), Partition: partition, Timestamp: at}
 }
 
 // produceCrowd writes until stop is closed, and returns after the last answer.

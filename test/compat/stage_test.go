@@ -6,7 +6,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/socket/faults"
 )
 
@@ -45,10 +47,11 @@ func (s *stage) hold(t *testing.T, m message, at faults.Moment) (leave func() er
 	return c.Close, trap.free
 }
 
-// miss stores a message whose client leaves before the answer. A metric shows when Oncegate has
+// miss stores a message whose client times out before the answer. A metric shows when Oncegate has
 // noticed that.
 func (s *stage) miss(t *testing.T, m message, metric string) {
 	leave, free := s.hold(t, m, faults.Answered)
+	time.Sleep(stamp.ShortestTimeout) // otherwise the receipt needs proof, which releases up to 07898351 don't know
 	must(t, leave())
 	await(t, "the client is missed", func() bool { return s.Metric(t, metric) == 1 })
 	open := s.Metric(t, "oncegate_connections")

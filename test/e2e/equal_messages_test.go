@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/internal/socket/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
@@ -115,7 +116,7 @@ func TestEqualRuns_Slow(t *testing.T) {
 	}
 }
 
-// Each heartbeat has a process of its own. The first one is killed before it has its answer. Its
+// Each heartbeat has a process of its own. The first one is killed after it has waited in vain, as by a timeout. Its
 // stored copy pays for the next heartbeat, but for no further one.
 func TestEqualHeartbeats_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
@@ -129,6 +130,9 @@ func TestEqualHeartbeats_Slow(t *testing.T) {
 			answer := make(chan struct{})
 			cluster.Break(t, &faults.Plan{Watch: func(p faults.Passage) {
 				if p.Moment == faults.Answered {
+					if first.Err() == nil {
+						time.Sleep(stamp.ShortestTimeout)
+					}
 					kill()
 					select {
 					case <-answer:

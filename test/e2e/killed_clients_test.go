@@ -4,7 +4,9 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/audit/referee"
 	"github.com/oncegate/oncegate/internal/socket/faults"
 	foreign "github.com/oncegate/oncegate/test/clients"
@@ -19,7 +21,7 @@ const (
 	kills = 4
 )
 
-// A client is killed after its message was stored, and while the answer is on its way. It
+// A client is killed after its message was stored, when it has waited in vain for the answer. It
 // starts again and sends the message again, since it got no answer. Some messages are equal
 // to others. Through Oncegate each is stored once; directly with Kafka, twice.
 func TestKilledClientsSendAgain_Alone(t *testing.T) {
@@ -85,6 +87,7 @@ func killAndRepeat(t *testing.T, c *kafka.Cluster, l foreign.Library, answers sy
 		}
 		if kill {
 			wait.Until(t, "the message is stored", func() bool { return endOffset(t, c, topic) != end })
+			time.Sleep(stamp.ShortestTimeout) // the next run has a new timestamp, so this one must have seen a failure
 			cancel()
 		}
 		if err := p.Close(); err != nil && !kill {

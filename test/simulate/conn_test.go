@@ -22,19 +22,20 @@ type conn struct {
 	dialer bool   // the proxy has dialled it, to a broker
 	of     string // to a broker: the client whose requests are sent on it
 
-	mu         sync.Mutex // protects what the proxy's goroutines use
-	cond       sync.Cond
-	in         []byte
-	inErr      error
-	out        []byte
-	closed     bool
-	linger     int  // in seconds; −1: the default
-	peerClosed bool // the end of the stream or a reset has arrived; there may still be data to read
-	broken     bool // a reset has arrived
-	wrote      int  // bytes that the proxy has written
-	acked      int  // those that the peer's kernel has acknowledged
-	until      time.Time
-	timer      *time.Timer
+	mu           sync.Mutex // protects what the proxy's goroutines use
+	cond         sync.Cond
+	in           []byte
+	inErr        error
+	out          []byte
+	closed       bool
+	linger       int  // in seconds; −1: the default
+	peerClosed   bool // the end of the stream or a reset has arrived; there may still be data to read
+	peerClosedAt time.Time
+	broken       bool // a reset has arrived
+	wrote        int  // bytes that the proxy has written
+	acked        int  // those that the peer's kernel has acknowledged
+	until        time.Time
+	timer        *time.Timer
 
 	// Only the simulation's goroutine uses these:
 	peer     peer
@@ -222,7 +223,9 @@ func (c *conn) arrive(b []byte) {
 // stream, only the proxy's writes fail.
 func (c *conn) end(reset bool) {
 	c.mu.Lock()
-	c.peerClosed = true
+	if !c.peerClosed {
+		c.peerClosed, c.peerClosedAt = true, time.Now()
+	}
 	c.broken = c.broken || reset
 	if c.inErr == nil {
 		c.inErr = io.EOF

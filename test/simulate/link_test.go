@@ -25,6 +25,7 @@ type request struct {
 	req         kmsg.Request
 	batches     []*clientBatch
 	on          *conn
+	arrivedAt   time.Time
 	codes       map[int32]int16 // the error codes in the proxy's answer, by partition; nil: no answer yet
 	received    bool            // the client's kernel has received the answer
 }

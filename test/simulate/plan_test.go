@@ -89,7 +89,7 @@ func (c clientPlan) time(b *clientBatch) int64 {
 	if c.times == missing {
 		return -1
 	}
-	at := int64(1_000_000)
+	at := int64(1_000_001) // no whole second, so it can prove a retry
 	if c.times == current {
 		at = b.c.w.started.UnixMilli()
 	}
@@ -100,6 +100,11 @@ func (c clientPlan) time(b *clientBatch) int64 {
 		at += int64(b.tries)
 	}
 	return at
+}
+
+// provesRetries reports whether the client's timestamps show what is a retry.
+func (c clientPlan) provesRetries() bool {
+	return (c.times == rising || c.times == level) && !c.newTimes
 }
 
 func (c clientPlan) clientID() string {

@@ -6,12 +6,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // receipts is used to find out how many duplicates of a batch the promise allows.
 type receipts struct {
 	came    []*request // requests that brought the batch to the proxy; a retry replaces the one that it repeats
+	all     []*request // the same, without replacing any
 	reached time.Duration
 	extra   int // duplicates that the promise allows
 }
@@ -19,7 +21,9 @@ type receipts struct {
 // arrived notes that a request has reached the proxy. If the batch came before and that copy is open,
 // the proxy must recognize the retry. If no copy is open, the promise allows a duplicate.
 func (w *world) arrived(c *client, a *request) {
+	a.arrivedAt = time.Now()
 	for _, b := range a.batches {
+		b.all = append(b.all, a)
 		if w.ledger != nil {
 			w.keysArrived(b)
 			continue
@@ -43,6 +47,24 @@ func (w *world) arrived(c *client, a *request) {
 		b.came = append(b.came, a)
 		b.reached = w.now()
 	}
+}
+
+// unproven returns how many more duplicates of b the promise allows, since its timestamps prove no retry. An attempt whose client
+// has left early is not taken for a retry, and has none. And no retry may hide a value of its key that has failed after it.
+func (b *clientBatch) unproven() (allowed int) {
+	plan := b.c.plan
+	if plan.idempotent || plan.provesRetries() || len(b.all) == 0 {
+		return 0
+	}
+	if plan.content == toggled && plan.inFlight > 1 {
+		return len(b.all) - 1
+	}
+	for _, a := range b.all {
+		if !a.received && a.on.PeerClosed() && a.on.peerClosedAt.Sub(a.arrivedAt) < stamp.ShortestTimeout {
+			allowed += 2
+		}
+	}
+	return allowed
 }
 
 // outrun reports whether the proxy must drop b: its client closed the connection before the proxy

@@ -131,7 +131,7 @@ func (w *world) count(p *partition) {
 				for _, content := range b.values {
 					a := of(content)
 					a.meant += min(1, b.tries)
-					a.allowed += b.extra
+					a.allowed += b.extra + b.unproven()
 					a.sizes[len(b.values)] = true
 					switch {
 					case b.state == acked:

@@ -44,7 +44,7 @@ import (
 // The rest of the file holds the data. For a batch in flight, that is the batch as it is sent to
 // the broker, with Kafka's own checksum. For a batch whose client has missed the success, it is 24
 // bytes for each record: the digest of its content, the digest of its record key, and its timestamp. Then
-// follows a byte for each record, which is 'o' while the record's receipt is unused.
+// follows a byte for each record, which is the state of its receipt; see Receipt.
 //
 // A process may be killed between any two writes. So the state is written last when a note is made,
 // and first when it is removed. A note that replaces another one gets the same order number. If a kill
@@ -65,7 +65,6 @@ const (
 	headerBytes = 4096
 	noteBytes   = int(unsafe.Sizeof(note{}))
 	digestBytes = 24
-	recordOpen  = 'o'
 )
 
 type header struct {

@@ -73,7 +73,7 @@ func (m *model) differs() bool {
 		return !n.InFlight() || !bytes.Equal(n.Bytes(), m.bytes)
 	}
 	for i, open := range m.open {
-		if n.IsOpen(i) != open {
+		if (n.Receipt(i) == ReceiptOpen) != open {
 			return true
 		}
 	}
@@ -130,7 +130,7 @@ func TestKillLosesNothing(t *testing.T) {
 				m.note, m.send, m.offset = j.Missed(&m.want, m.records, m.note), false, 0
 			case what == 4:
 				m.open[id%2] = !m.open[id%2]
-				m.note.SetOpen(id%2, m.open[id%2])
+				m.note.SetReceipt(id%2, map[bool]Receipt{true: ReceiptOpen, false: ReceiptUsed}[m.open[id%2]])
 			case what == 8:
 				m.offset = int64(id)
 				m.note.SetStored(m.offset)

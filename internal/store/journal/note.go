@@ -64,7 +64,7 @@ func (j *Journal) Missed(b *Batch, records []stamp.Record, sent *Note) *Note {
 	}
 	sum := checksum(data)
 	for range records {
-		data = append(data, recordOpen)
+		data = append(data, byte(ReceiptOpen))
 	}
 	n := j.prepare(b, data, chunk)
 	if n == nil {
@@ -235,22 +235,31 @@ func (n *Note) Records() (records []stamp.Record) {
 	return records
 }
 
-// SetOpen notes whether the receipt for a record of a missed batch is still unused.
-func (n *Note) SetOpen(record int, is bool) {
-	if n == nil {
-		return
-	}
-	if _, open := n.parts(); is {
-		open[record] = recordOpen
-	} else {
-		open[record] = 0
+// Receipt is the state of the receipt for a record of a missed batch.
+type Receipt byte
+
+// The states. Earlier releases take ReceiptForProof for ReceiptUsed, which costs at most a duplicate.
+const (
+	ReceiptUsed     Receipt = 0
+	ReceiptOpen     Receipt = 'o'
+	ReceiptForProof Receipt = 'p' // it is open only for a retry with the same timestamp
+)
+
+// SetReceipt notes the state of the receipt for a record of a missed batch.
+func (n *Note) SetReceipt(record int, state Receipt) {
+	if n != nil {
+		_, receipts := n.parts()
+		receipts[record] = byte(state)
 	}
 }
 
-// IsOpen returns what SetOpen has noted.
-func (n *Note) IsOpen(record int) bool {
-	_, open := n.parts()
-	return open[record] == recordOpen
+// Receipt returns what SetReceipt has noted. Damage makes it ReceiptUsed.
+func (n *Note) Receipt(record int) Receipt {
+	_, receipts := n.parts()
+	if state := Receipt(receipts[record]); state == ReceiptOpen || state == ReceiptForProof {
+		return state
+	}
+	return ReceiptUsed
 }
 
 // Remove removes the note.

@@ -54,12 +54,13 @@ func TestRetryBesideAnEqualMessageBeforeAnEnd(t *testing.T) {
 	Expect(t, "log", c.Values(), "abee")
 }
 
-// A job exits without waiting for its last batch, and runs again. Its message "z" is the same in each run, and so looks
-// like a retry. The other messages of that batch don't, even if one is equal to an earlier one on its connection.
+// A job exits without waiting for its last batch, and runs again. Its message "z" is the same in each run, even in its
+// timestamp, and so looks like a retry. The other messages of that batch don't, even if one is equal to an earlier one
+// on its connection.
 func TestNewMessagesBesideARetryAreStored(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, Patient)
-	r.HangUp(t, r.Dial(t), Plain(0, "z", 7))
+	r.HangUp(t, r.Dial(t), Plain(0, "z", 8))
 	first, last := ProduceRequest(9, 1, Plain(0, "ea", 8)), ProduceRequest(9, 1, Plain(0, "ebzc", 8))
 	closeAfter(t, r, first, last)
 	Expect(t, "log", r.Direct(t).Values(), "zeaebc")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -51,11 +52,18 @@ func setTopic(c *Client, name, value string) {
 // Oncegate gets no answer either.
 func giveUpOn(r *Rig, t *testing.T, c *Client, req *kmsg.ProduceRequest, lose bool) {
 	t.Helper()
+	giveUpAfter(r, t, c, 0, req, lose)
+}
+
+// giveUpAfter is giveUpOn for a client that waits first.
+func giveUpAfter(r *Rig, t *testing.T, c *Client, patience time.Duration, req *kmsg.ProduceRequest, lose bool) {
+	t.Helper()
 	sessions := func() int { return r.Sum(func(*Session) int { return 1 }) }
 	release, open := make(chan struct{}), r.OpenCopies()
 	held := r.HoldProduce(release)
 	c.Send(req)
 	<-held
+	time.Sleep(patience)
 	all, client := sessions(), stamp.Place{Client: r.SessionOf(t, c).Client().Digest()}
 	c.Conn.Close()
 	Eventually(t, "its client may send it again", func() bool { return r.OpenCopies() == open+1 })

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
@@ -113,7 +114,7 @@ func TestThrottleFromOwnRequest(t *testing.T) {
 func TestRefilledSlotHasNoLogAppendTime(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t)
-	giveUpOn(r, t, r.Dial(t), writeWords(9, "a", Recent), true)
+	giveUpAfter(r, t, r.Dial(t), stamp.ShortestTimeout, writeWords(9, "a", Recent), true)
 	r.ForgetChains()
 	answerNext(r, wire.None, func(resp *kmsg.ProduceResponse) {
 		told := firstAnswer(resp)

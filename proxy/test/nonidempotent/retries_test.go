@@ -46,14 +46,14 @@ func TestRetryForManyPartitions(t *testing.T) {
 	}
 }
 
-// A client disconnects before it gets an answer, and sends the same records again. They are
+// A client times out before it gets an answer, and sends the same records again. They are
 // stored once, and the retry gets the offsets of the original, whatever timestamps it has.
 func TestUnansweredRetry(t *testing.T) {
 	t.Parallel()
 	for name, again := range map[string]Batch{"same bytes": Plain(0, "ab", 7), "later timestamps": Plain(0, "ab", 8)} {
 		t.Run(name, func(t *testing.T) {
 			r := NewRig(t)
-			r.HangUp(t, r.Dial(t), Plain(0, "ab", 7))
+			r.TimeOut(t, r.Dial(t), Plain(0, "ab", 7))
 			c := r.Dial(t)
 			Expect(t, "retry", c.Produce(ProduceRequest(9, 1, again)), []Answer{{0, 0, 0}})
 			Expect(t, "log end", c.End(0), 2)
@@ -107,7 +107,7 @@ func TestRegroupedRetry(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := NewRig(t)
-			r.HangUp(t, r.Dial(t), Plain(0, "abc", 7))
+			r.TimeOut(t, r.Dial(t), Plain(0, "abc", 7))
 			retry := r.Dial(t)
 			for i, b := range c.retries {
 				Expect(t, "answer", retry.Produce(ProduceRequest(9, 1, b)), []Answer{{0, 0, c.offsets[i]}})

@@ -105,8 +105,8 @@ func (p Idempotent) Batch(first int32, letters string) Batch {
 	return b
 }
 
-// Recent is a timestamp that is too new for brokers to forget its producer.
-var Recent = time.Now().UnixMilli()
+// Recent is a timestamp that is too new for brokers to forget its producer. It is no whole second, so it can prove a retry.
+var Recent = time.Now().UnixMilli() | 1
 
 // Mixed returns a batch with a record for each letter. Only the small ones have an id.
 func Mixed(letters string) Batch {

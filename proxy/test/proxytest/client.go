@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/test/kit/batches"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -275,12 +276,24 @@ func (c *Client) As(user, password string) *Client {
 // once Oncegate has the broker's answer.
 func (r *Rig) HangUp(t *testing.T, c *Client, batches ...Batch) {
 	t.Helper()
+	r.hangUpAfter(t, c, 0, batches)
+}
+
+// TimeOut is HangUp for a client that has waited for so long that it has seen a failure.
+func (r *Rig) TimeOut(t *testing.T, c *Client, batches ...Batch) {
+	t.Helper()
+	r.hangUpAfter(t, c, stamp.ShortestTimeout, batches)
+}
+
+func (r *Rig) hangUpAfter(t *testing.T, c *Client, patience time.Duration, batches []Batch) {
+	t.Helper()
 	sessions := func() int { return r.Sum(func(*Session) int { return 1 }) }
 	open := r.OpenCopies()
 	release := make(chan struct{})
 	held := r.HoldProduce(release)
 	c.Send(ProduceRequest(9, 1, batches...))
 	<-held
+	time.Sleep(patience)
 	all := sessions()
 	c.Conn.Close()
 	Eventually(t, "the end is noticed", func() bool { return r.OpenCopies() == open+len(batches) })
