@@ -21,7 +21,8 @@
 // after its client has sent a new one, it must be stored after the new one. The exception is a batch that also
 // has a later value of that record key. On a compacted topic, another value from any writer ends the receipt.
 // Only the log shows that; see Tail. Without such an end, the values 1, 2, 1 could leave 2 as the last. But while the newer
-// value is not acknowledged, its client is taken to retry both.
+// value is not acknowledged, its client is taken to retry both. And if the other value has a later timestamp, the
+// receipt stays for a retry with the old one.
 //
 // If it isn't known whether a copy is stored, its retry is written into the same slot.
 // Whichever arrives first is stored, and the broker drops the other. If other writers share the slot, the first attempt

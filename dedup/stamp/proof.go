@@ -22,6 +22,11 @@ func (c Claim) hasFineTime() bool { return c.Copy.hasFineTimes && c.record().Tim
 // isProvenBy reports whether the timestamp of an equal record shows that it is the retry of c's record.
 func (c Claim) isProvenBy(r Record) bool { return c.hasFineTime() && c.record().Time == r.Time }
 
+// isOlderThan reports whether c's record was made before another value of its record key, which has this timestamp. A new
+// message that is to replace that value can't have the record's timestamp. So a proven retry is still skipped, and the newer
+// value stays the last. That keeps the order of a client that retries its batches backwards, as Java does without idempotence.
+func (c Claim) isOlderThan(time int64) bool { return c.hasFineTime() && c.record().Time < time }
+
 // accepts reports whether the timestamp of an equal record lets it claim c. leftEarly is that of the record's question.
 func (c Claim) accepts(r Record, leftEarly bool) bool {
 	if leftEarly || c.NeedsProof() {

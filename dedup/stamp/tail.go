@@ -2,13 +2,14 @@ package stamp
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
 
 // A compacted topic keeps only the last value of each record key. A record that is equal to an open copy may
-// be a new message, meant to replace what another writer has stored since. Not even an equal timestamp rules
-// that out. So on such a topic, a receipt answers a retry only if no other value of its record key follows it
-// in the log.
+// be a new message, meant to replace what another writer has stored since. So on such a topic, a receipt
+// answers a retry only if no other value of its record key follows it in the log. The exception is a proven retry
+// that is older than those values; see isOlderThan.
 
 // Policy is a topic's cleanup.policy, as far as it is known.
 type Policy uint8
@@ -41,6 +42,7 @@ type Tail struct {
 type value struct {
 	offset int64
 	sum    uint64
+	time   int64
 }
 
 // maxValues limits the memory of a Tail.
@@ -74,7 +76,7 @@ func (l *Tail) Add(offset int64, r Record) {
 	case l.room == 0:
 		l.Hide(offset + 1)
 	default:
-		l.values[r.Key] = append(all, value{offset, r.Sum})
+		l.values[r.Key] = append(all, value{offset, r.Sum, r.Time})
 		l.room--
 	}
 }
@@ -124,22 +126,29 @@ func (l *Tail) nextStep(claims []Claim) (v Verdict, ok bool) {
 // replaced returns the claimed receipts that must not answer a retry. That is the case if another value of the
 // record key follows in the log or may follow, or if the log no longer has the record key. The records that
 // the batch claims don't count as other values, since the batch has them in the log's order.
-func (l *Tail) replaced(p *place, claims []Claim) (old []Claim) {
+func (l *Tail) replaced(p *place, batch []Record, claims []Claim) (old []Claim) {
 	values, hidden := l.values, l.hidden
 	if l.blind {
 		values, hidden = p.lastValues(l.end)
 		hidden = max(hidden, l.hidden)
 	}
 	own, byKey := make(map[value]bool), make(map[uint64][]Claim)
-	for _, c := range claims {
-		if c.Copy != nil && c.record().Key != 0 {
-			own[value{c.Offset(), c.record().Sum}] = true
-			byKey[c.record().Key] = append(byKey[c.record().Key], c)
+	newest := make(map[uint64]int64) // by record key: values with later timestamps don't count
+	for i, c := range claims {
+		if c.Copy == nil || c.record().Key == 0 {
+			continue
+		}
+		r := c.record()
+		own[value{offset: c.Offset(), sum: r.Sum}] = true
+		byKey[r.Key] = append(byKey[r.Key], c)
+		newest[r.Key] = max(newest[r.Key], r.Time)
+		if !c.isProvenBy(batch[i]) {
+			newest[r.Key] = math.MaxInt64
 		}
 	}
 	for key, claims := range byKey {
 		all := values[key]
-		last, other := lastTwo(all, own)
+		last, other := lastTwo(all, own, newest[key])
 		for _, c := range claims {
 			later := last
 			if last.sum == c.record().Sum {
@@ -157,11 +166,11 @@ func (l *Tail) replaced(p *place, claims []Claim) (old []Claim) {
 }
 
 // lastTwo returns the last value of a record key, and the last value that differs from that one. It skips the
-// values in own. If there is no such value, its offset is −1.
-func lastTwo(all []value, own map[value]bool) (last, other value) {
+// values in own, and those with a timestamp after newest. If there is no such value, its offset is −1.
+func lastTwo(all []value, own map[value]bool, newest int64) (last, other value) {
 	last.offset, other.offset = -1, -1
 	for _, v := range all {
-		if own[v] {
+		if own[value{offset: v.offset, sum: v.sum}] || v.time > newest {
 			continue
 		}
 		if v.sum != last.sum {
@@ -180,7 +189,7 @@ func (p *place) lastValues(end int64) (values map[uint64][]value, from int64) {
 	for key, claims := range p.byKey {
 		for _, c := range claims {
 			if at := c.Offset(); at >= 0 && at < end && (c.Copy.rank == nil || c.Copy.rank[c.At] != absent) {
-				values[key], known[at] = append(values[key], value{at, c.record().Sum}), true
+				values[key], known[at] = append(values[key], value{at, c.record().Sum, c.record().Time}), true
 			}
 		}
 		slices.SortFunc(values[key], func(a, b value) int { return cmp.Compare(a.offset, b.offset) })

@@ -15,16 +15,16 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
-// When a client gets an error or goes away, up to five of its batches are in doubt. They form a chain: each can only be
-// stored after the one before it. If the client writes to the partition again soon, its writer first finishes the whole
-// chain. So the batches keep their order, and the client's retries meet copies whose outcome is known. That needs no
-// right to read, even for a part of a joined batch.
+// When a client gets an error or goes away, up to five of its batches are in doubt. So are those that have waited for a leader
+// behind them. They form a chain: each can only be stored after the one before it. When the client writes to the partition
+// again, its writer first finishes the whole chain. So the batches keep their order, and the client's retries meet copies whose
+// outcome is known. That needs no right to read, even for a part of a joined batch.
 
 // Doubts holds the chains of all clients, and knows which connections may still leave one. The zero value holds none.
 type Doubts struct {
 	// MaxBytes limits the bytes of all chains. A chain that is dropped, for room or for age, keeps its receipts.
 	MaxBytes int64
-	MaxAge   time.Duration // an older chain is not sent unasked, since newer values may have been written
+	MaxAge   time.Duration // as for receipts
 
 	places atomic.Int64
 
@@ -57,6 +57,16 @@ func (c chain) copies() []*stamp.Copy {
 	return all
 }
 
+// reserved returns the copies that were never sent.
+func (c chain) reserved() (all []*stamp.Copy) {
+	for _, d := range c.parts {
+		if d.isReserved {
+			all = append(all, d.copy)
+		}
+	}
+	return all
+}
+
 // isOneBatchAtRest reports whether all parts were sent in one batch, which no broker can still store.
 func (c chain) isOneBatchAtRest() bool {
 	for n, d := range c.parts {
@@ -69,14 +79,15 @@ func (c chain) isOneBatchAtRest() bool {
 
 // doubt is a part that may be stored.
 type doubt struct {
-	copy     *stamp.Copy
-	batch    []byte // with its stamp
-	location receipts.Location
-	isAtRest bool // former leaders have answered all attempts, so none can still store it
+	copy       *stamp.Copy
+	batch      []byte // with its stamp
+	location   receipts.Location
+	isAtRest   bool // former leaders have answered all attempts, so none can still store it
+	isReserved bool // see writer.Part
 }
 
 func doubtOf(part *writer.Part, c *stamp.Copy) doubt {
-	return doubt{c, bytes.Clone(part.Batch), receipts.Location{Before: part.Before, Near: part.Near}, isAtRest(part)}
+	return doubt{c, bytes.Clone(part.Batch), receipts.Location{Before: part.Before, Near: part.Near}, isAtRest(part), part.IsReserved}
 }
 
 func isAtRest(part *writer.Part) bool {

@@ -110,6 +110,11 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		return "the writer waits"
 	case "fail":
+		if td.HasArg("reserve") {
+			for _, p := range d.w.Reserve() {
+				d.out = append(d.out, fmt.Sprintf("%s gets sequence number %d", p.Of, p.Stamp.First))
+			}
+		}
 		d.w.Fail(response{Code: 7})
 	case "found":
 		d.w.Found(d.w.Unsettled()[0].Stamp, response{Code: codes[code], Offset: int64(number("offset", -1))})
