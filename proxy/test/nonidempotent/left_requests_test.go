@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/tap"
@@ -63,6 +64,22 @@ func TestScriptsExitWhileTheBrokerIsSlow(t *testing.T) {
 	r.resume()
 	r.AwaitSessions(t, 0)
 	Expect(t, "log", r.Dial(t).Values(), "abcdefgh")
+}
+
+// The next run begins with an equal message. That looks like a retry, but the first run's other messages won't come again.
+func TestAnEqualMessageDropsNoBacklog(t *testing.T) {
+	t.Parallel()
+	r := newStallingRig(t, kmsg.Produce, Patient)
+	first := r.Dial(t)
+	first.Send(ProduceRequest(9, -1, Plain(0, "s", Recent)))
+	Eventually(t, "the broker is stalled", r.isStalled.Load)
+	first.Send(ProduceRequest(9, -1, Plain(0, "a", Recent)))
+	time.Sleep(stamp.ShortestTimeout)
+	exit(t, first, r.SessionOf(t, first))
+	time.AfterFunc(overdue, r.resume)
+	c := r.Dial(t)
+	Expect(t, "error", c.Produce(ProduceRequest(9, -1, Plain(0, "sb", Recent+1)))[0].Code, 0)
+	Expect(t, "log", c.Values(), "sab")
 }
 
 // A script exits while Oncegate still asks the broker about its topic. The client's next connection would be quicker. It may
