@@ -334,5 +334,5 @@ func TestTheFirstConflictIsNoticed(t *testing.T) {
 		write(r.Dial(t), b)
 	}
 	Expect(t, "topic", r.SaidOnce(t, "sends messages with a known id", "remove conflict=drop").Topic, Topic)
-	Expect(t, "counted", counted(r), map[string]uint64{"conflicts": 1})
+	Expect(t, "counted", counted(r), map[string]uint64{"conflicts": 1, "unknown_offset": 1})
 }

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/oncegate/oncegate/test/kit/dice"
 	"github.com/oncegate/oncegate/test/kit/gate"
 )
 
@@ -32,12 +32,13 @@ func BenchmarkLookup(b *testing.B) {
 			sides = append(sides, s)
 		}
 	}
+	draws := dice.New(b)
 	var bare []float64
 	took := make([][]float64, len(sides))
 	for range rounds {
 		bare = append(bare, timeRequest(b, http.MethodGet, "http://"+sides[0].pod.Admin+"/livez", nil, "ok"))
 		for i, s := range sides {
-			n := rand.Int64N(s.next)
+			n := int64(draws.Roll(int(s.next)))
 			m := message(s.topic, n, 0)
 			query := url.Values{"topic": {s.topic}, "header": {"id:" + string(m.Headers[0].Value)}}
 			address := "http://" + s.pod.Admin + "/api/message?" + query.Encode()

@@ -140,7 +140,7 @@ var (
 		Help:   "Give Kafka's user [READ](../security.md#rights)",
 	})
 	UnknownOffset = aboutRetries.declare(Kind{
-		Text:   "a client sent messages again, and their acknowledgement has the offset -1; its library may report wrong offsets",
+		Text:   "a client sent messages again, and their acknowledgement has the offset -1; libraries other than Java may report other negative offsets",
 		Remedy: "don't rely on the offset of a message that was sent again",
 		Level:  LogOnly, // skipped repeats often have no offset
 		Logged: AsInfo,
