@@ -84,15 +84,14 @@ type Raising string
 // The values of Raising.
 const (
 	RaiseOff    Raising = "off"
-	RaiseAuto   Raising = "auto"   // those with acks=1, unless followers are slow or missing
-	RaiseOn     Raising = "on"     // all with acks=1
+	RaiseOn     Raising = "on"     // those with acks=1
 	RaiseAlways Raising = "always" // also those with acks=0
 )
 
-// raisingOf reads a Switch, or the word auto or always.
+// raisingOf reads a Switch, or the word always.
 func raisingOf(text string) (Raising, error) {
-	if word, err := input.Word(text, string(RaiseAuto), string(RaiseAlways)); err == nil {
-		return Raising(word), nil
+	if _, err := input.Word(text, string(RaiseAlways)); err == nil {
+		return RaiseAlways, nil
 	}
 	on, err := input.Switch(text)
 	if on {

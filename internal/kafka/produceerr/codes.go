@@ -132,9 +132,6 @@ func DeniesLeading(code int16) bool {
 // LacksReplicas reports whether an error is NOT_ENOUGH_REPLICAS or NOT_ENOUGH_REPLICAS_AFTER_APPEND.
 func LacksReplicas(code int16) bool { return code == 19 || code == 20 }
 
-// HasTimedOut reports whether an error is REQUEST_TIMED_OUT. A leader gives it after waiting in vain for its followers.
-func HasTimedOut(code int16) bool { return code == 7 }
-
 // RefusesCodec reports whether an error for a compressed batch is about its codec. UNSUPPORTED_FOR_MESSAGE_FORMAT can also be
 // about a stamp, which the caller must rule out.
 func RefusesCodec(code int16) bool { return code == 43 || code == 76 }

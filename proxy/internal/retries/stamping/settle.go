@@ -84,10 +84,7 @@ func (s *Step) Settle(part *writer.Part) {
 	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	switch {
-	case st.Sent && part.Lowered:
-		s.cfg.Receipts.StoredAtLeader(&st.Batch, searchFrom(part))
-	case st.Sent:
+	if st.Sent {
 		s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Stored, part.WrittenAt)
 	}
 	switch {
