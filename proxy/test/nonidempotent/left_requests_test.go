@@ -66,6 +66,24 @@ func TestScriptsExitWhileTheBrokerIsSlow(t *testing.T) {
 	Expect(t, "log", r.Dial(t).Values(), "abcdefgh")
 }
 
+// The broker has not read a script's second request, since the first one waits for the followers.
+func TestTheNextRunOvertakesNoRequestThatWaitsAtTheBroker(t *testing.T) {
+	t.Parallel()
+	r := newStallingRig(t, kmsg.Produce, Patient)
+	r.isStalled.Store(true)
+	first := r.Dial(t)
+	first.Produce(ProduceRequest(9, 1, Plain(0, "a", Recent), Plain(1, "x", Recent)))
+	r.isStalled.Store(false)
+	first.Send(ProduceRequest(9, 1, Plain(1, "y", Recent)))
+	Eventually(t, "the broker is stalled", r.isStalled.Load)
+	first.Send(ProduceRequest(9, 1, Plain(0, "b", Recent)))
+	time.Sleep(overdue)
+	exit(t, first, r.SessionOf(t, first))
+	time.AfterFunc(overdue, r.resume)
+	c := r.Dial(t)
+	Expect(t, "answer", c.Produce(ProduceRequest(9, 1, Plain(0, "c", Recent)))[0], Answer{0, 0, 2})
+}
+
 // The next run begins with an equal message. That looks like a retry, but the first run's other messages won't come again.
 func TestAnEqualMessageDropsNoBacklog(t *testing.T) {
 	t.Parallel()
