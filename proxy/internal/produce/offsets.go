@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/internal/produce/step"
 )
 
 // A success has one offset for its whole batch. If the messages don't lie in a row, as behind a repeat, that is −1. Java passes
@@ -17,10 +18,11 @@ func (s *Pipeline) noteLibrary(version int16, body []byte) {
 	}
 }
 
-// forLibrary returns a response for a batch, as the client's library must get it.
-func (s *Pipeline) forLibrary(a wire.PartitionResponse, part *wire.ProducePartition) wire.PartitionResponse {
+// forLibrary returns a batch's response, as the client's library must get it.
+func (s *Pipeline) forLibrary(b *step.Batch) wire.PartitionResponse {
+	a := b.Response
 	if a.ErrorCode == wire.None && a.BaseOffset < 0 && !s.needsMinusOne.Load() {
-		a.BaseOffset = -int64(max(1, part.Batch.RecordCount))
+		a.BaseOffset = -int64(max(1, b.Messages)) // the request's own batch may have lost its retries by now
 	}
 	return a
 }

@@ -96,7 +96,7 @@ func (s *Pipeline) Settle(p *step.Request, response []byte) ([]byte, error) {
 		return nil, &step.ProtocolError{Fault: err.Error()}
 	}
 	merged := s.sent.AppendMerged(make([]byte, frame.LengthPrefix, len(response)+64*len(p.Batches)), r, response[frame.LengthPrefix:], func(i int) (wire.PartitionResponse, bool) {
-		return s.forLibrary(p.Batches[i].Response, &s.sent.Partitions[i]), p.Batches[i].HasLocalResponse
+		return s.forLibrary(&p.Batches[i]), p.Batches[i].HasLocalResponse
 	})
 	frame.SetLength(merged)
 	return merged, nil

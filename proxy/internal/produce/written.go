@@ -185,7 +185,7 @@ func (s *Pipeline) responseTo(p *step.Request, v *step.View) (response []byte, e
 			return step.Failure(wire.RequestTimedOut)
 		}
 		isStored = isStored || b.Disposition == step.Stamped && b.Response.ErrorCode == wire.None
-		return s.forLibrary(b.Response, &v.Partitions[i])
+		return s.forLibrary(b)
 	})
 	frame.SetLength(response)
 	if s.client.Disconnected.Load() && p.Sent == nil {

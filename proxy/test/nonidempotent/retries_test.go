@@ -97,13 +97,13 @@ func TestRegroupedRetry(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		retries []Batch
-		offsets []int64 // −1 if the records are not next to each other in the log
+		offsets []int64 // minus their number if the records are not next to each other in the log
 		end     int64
 	}{
 		"joined with new ones": {[]Batch{Plain(0, "abcd", 7)}, []int64{0}, 4},
 		"split":                {[]Batch{Plain(0, "a", 7), Plain(0, "bc", 7)}, []int64{0, 1}, 3},
 		"split anew":           {[]Batch{Plain(0, "a", 8), Plain(0, "b", 9), Plain(0, "cd", 9)}, []int64{0, 1, 2}, 4},
-		"shifted":              {[]Batch{Plain(0, "zab", 7), Plain(0, "c", 7)}, []int64{-1, 2}, 4},
+		"shifted":              {[]Batch{Plain(0, "zab", 7), Plain(0, "c", 7)}, []int64{-3, 2}, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := NewRig(t)
