@@ -146,3 +146,26 @@ func TestRequestsThatWereWaitedForInVainAreDropped(t *testing.T) {
 	r.AwaitSessions(t, 1)
 	Expect(t, "log", c.Values(), "x")
 }
+
+// The retry waits while its first attempt is sent again, and the broker never answers that. Then the client goes.
+func TestAClientLeavesWhileItsDoubtsHang(t *testing.T) {
+	t.Parallel()
+	var produces atomic.Int32
+	broker := NewBroker(t)
+	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+		if x.Key == kmsg.Produce {
+			produces.Add(1)
+			<-t.Context().Done()
+		}
+		x.Pass()
+	}))
+	r := NewRigBefore(t, broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = overdue })
+	r.BrokerAddr = r.Addr().String()
+	for range 2 {
+		c, before := r.Dial(t), produces.Load()
+		c.Send(ProduceRequest(9, -1, Plain(0, "a", Recent)))
+		Eventually(t, "the broker has a batch", func() bool { return produces.Load() > before })
+		exit(t, c, r.SessionOf(t, c))
+		r.AwaitSessions(t, 0)
+	}
+}
