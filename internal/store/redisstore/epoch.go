@@ -23,6 +23,7 @@ type epoch struct {
 
 	mu      sync.Mutex
 	masters recent.Map[string, bool] // by incarnationOf
+	hasMet  bool                     // masters is not empty
 	missed  int64                    // the last heartbeat that was found missing
 }
 
@@ -32,14 +33,17 @@ func (e *epoch) noteLoss() {
 	e.number.Add(1)
 }
 
-// meet is called for each master that answers.
+// meet is called for each master that answers. The first one has replaced none, so it shows no loss.
 func (e *epoch) meet(incarnation string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.masters.Min = 1024
-	if !e.masters.Has(incarnation) {
+	if !e.hasMet {
+		e.number.Add(1)
+	} else if !e.masters.Has(incarnation) {
 		e.noteLoss()
 	}
+	e.hasMet = true
 	e.masters.Put(incarnation, true)
 }
 
