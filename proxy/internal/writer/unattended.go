@@ -91,7 +91,7 @@ func (*noConn) FlushSoon()                                   {}
 func (*noConn) FlushResponses()                              {}
 func (*noConn) Mark() step.Mark                              { return step.Mark{} }
 func (*noConn) HasPassed(step.Mark) bool                     { return true }
-func (*noConn) IsReading() bool                              { return false }
+func (*noConn) ReadingEnded() <-chan struct{}                { return nil }
 func (*noConn) Wake()                                        {}
 func (*noConn) Queued(int) *step.Request                     { return nil }
 func (*noConn) Wait(<-chan struct{}, <-chan time.Time) error { return errors.ErrUnsupported }

@@ -66,6 +66,22 @@ func TestScriptsExitWhileTheBrokerIsSlow(t *testing.T) {
 	Expect(t, "log", r.Dial(t).Values(), "abcdefgh")
 }
 
+// A script's only request waits behind an earlier run. Other partitions have nothing to do with that.
+func TestAScriptThatWaitsHoldsUpNoOtherPartition(t *testing.T) {
+	t.Parallel()
+	r := newStallingRig(t, kmsg.Produce, Patient)
+	for _, words := range []string{"a b c", "d"} {
+		c, s := r.start(t, words)
+		Eventually(t, "its requests have arrived", func() bool { return s.Client().NamedUpTo.Load() > 0 })
+		exit(t, c, s)
+	}
+	c := r.Dial(t)
+	Expect(t, "error", c.Produce(ProduceRequest(9, -1, Plain(1, "x", Recent)))[0].Code, 0)
+	r.resume()
+	r.AwaitSessions(t, 1)
+	Expect(t, "log", c.Values(), "abcd")
+}
+
 // The broker has not read a script's second request, since the first one waits for the followers.
 func TestTheNextRunOvertakesNoRequestThatWaitsAtTheBroker(t *testing.T) {
 	t.Parallel()

@@ -115,6 +115,7 @@ func (c *Conn) Kill()                          { c.Killed = true }
 func (c *Conn) Connect() error                 { return nil }
 func (c *Conn) Flush()                         {}
 func (c *Conn) HasMore() bool                  { return false }
+func (c *Conn) Consumed() int64                { return 0 }
 func (c *Conn) Reads() uint64                  { return 0 }
 func (c *Conn) Mark() step.Mark                { return step.Mark{} }
 func (c *Conn) HasPassed(step.Mark) bool       { return true }

@@ -22,6 +22,7 @@ func (c conn) CheckForDisconnect(now int64, mayProbe bool) { c.s.out.checkForDis
 func (c conn) Kill()                                       { c.s.Kill() }
 func (c conn) Connect() error                              { return c.s.up.ensureConnected() }
 func (c conn) HasMore() bool                               { return c.s.reader.in.HasMore() }
+func (c conn) Consumed() int64                             { return c.s.reader.in.Consumed() }
 func (c conn) Reads() uint64                               { return c.s.reader.in.Reads() }
 func (c conn) StopReading()                                { c.s.reader.in.Stop() }
 func (c conn) Log() *zap.Logger                            { return c.s.client.Log() }

@@ -14,6 +14,7 @@ type position struct {
 	// With TLS, the kernel holds more bytes than the requests have. So a mark has also passed once the connection is idle.
 	isMarked atomic.Bool
 	idles    atomic.Uint64
+	ended    chan struct{}
 }
 
 // notePosition is called before each request.
@@ -45,7 +46,13 @@ func (c conn) HasPassed(m step.Mark) bool {
 	return c.s.position.routed.Load() >= m.Bytes || c.s.position.idles.Load() != m.Idles
 }
 
-func (c conn) IsReading() bool { return c.s.position.routed.Load() != math.MaxInt64 }
+// end is called when the request goroutine has read its last request. All marks have passed then.
+func (at *position) end() {
+	at.routed.Store(math.MaxInt64)
+	close(at.ended)
+}
+
+func (c conn) ReadingEnded() <-chan struct{} { return c.s.position.ended }
 
 // unread returns how many of the client's bytes wait in the kernel.
 func (s *Session) unread() int {

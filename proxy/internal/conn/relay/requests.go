@@ -3,7 +3,6 @@ package relay
 import (
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,7 +28,7 @@ type requestReader struct {
 // read handles the client's requests until the client or Oncegate ends the connection.
 func (r *requestReader) read() error {
 	defer r.s.memory.Done()
-	defer r.s.position.routed.Store(math.MaxInt64)
+	defer r.s.position.end()
 	for {
 		r.s.memory.Done()
 		r.notePosition()

@@ -65,6 +65,7 @@ type Session struct {
 // New returns a session that ends when ctx does, or earlier. The caller must call Run or Refuse.
 func New(ctx context.Context, cfg *Config, from Accepted) *Session {
 	s := &Session{cfg: cfg, socket: from.Socket, redirected: from.Redirected, wake: make(chan struct{}, 1)}
+	s.position.ended = make(chan struct{})
 	ctx, s.cancel = context.WithCancel(ctx)
 	s.client = step.Client{
 		Common: cfg.Common, Conn: conn{s}, Ctx: ctx, Link: from.Link, Endpoint: from.Endpoint, Topics: cfg.Kafka.Topics(),

@@ -50,6 +50,8 @@ type Conn interface {
 	RoundTrip(kmsg.Request) (await func() ([]byte, error))
 	// Reads counts the reads from the client. Requests that have come together see the same number.
 	Reads() uint64
+	// Consumed returns where the current request ends in the client's bytes; see Mark.
+	Consumed() int64
 }
 
 // Mark is a point in a client's requests. The zero value has passed.

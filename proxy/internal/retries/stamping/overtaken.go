@@ -2,6 +2,8 @@ package stamping
 
 import (
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/proxy/internal/produce/step"
@@ -29,46 +31,49 @@ func (s *Step) NoteClosed(isDirect bool) {
 }
 
 // mayQueueMore reports whether a closed connection is still worth waiting for.
-func (s *Step) mayQueueMore(link dedup.Link) bool {
-	c := s.cfg.Clients.Find(link)
-	if c == nil {
-		return false
-	}
-	return !c.IsPassed.Load() && c.Writers.(*writer.Set).IsReading()
+func (s *Step) mayQueueMore(link dedup.Link) bool { return isWorthWaitingFor(s.cfg.Clients.Find(link)) }
+
+func isWorthWaitingFor(c *step.Client) bool {
+	return c != nil && !c.IsPassed.Load() && c.Writers.(*writer.Set).IsReading()
 }
 
 // awaitClosed waits until the client's closed connections have queued their requests, if these may be for p's partitions.
 // That includes newer connections, since a pool sends their retries over any other. But a closed connection waits only for older
 // ones, so that no two wait for each other.
+//
+// It begins with the newest, which waits for the others itself. So the end of one connection wakes only the next in line.
 func (s *Step) awaitClosed(p *step.Request) {
-	for _, link := range s.identity.Closed(s.mayQueueMore) {
+	all := s.identity.Closed(s.mayQueueMore)
+	if len(all) == 0 {
+		return
+	}
+	deadline := time.Now().Add(s.cfg.GiveUp)
+	for _, link := range slices.Backward(all) {
 		if link >= s.client.Link && s.client.Disconnected.Load() {
-			return
-		}
-		other := s.cfg.Clients.Find(link)
-		if other == nil || other == s.client || !s.mayShare(p, other) {
 			continue
 		}
-		hasQueued := s.set.AwaitReading(other.Writers.(*writer.Set))
+		other := s.cfg.Clients.Find(link)
+		if other == s.client || !isWorthWaitingFor(other) || !s.mayShare(p, other) {
+			continue
+		}
+		hasQueued := s.set.AwaitClosed(other.Writers.(*writer.Set), deadline)
 		if !hasQueued && link < s.client.Link && s.client.Ctx.Err() == nil {
 			other.IsPassed.Store(true)
 		}
 	}
 }
 
-// mayShare reports whether another connection's requests may be for one of p's partitions. If its broker hangs, that must
-// not hold up the writes to other brokers.
+// mayShare reports whether a closed connection's requests may be for one of p's partitions. If its partition or its broker
+// hangs, that must not hold up the writes to others.
 func (s *Step) mayShare(p *step.Request, other *step.Client) bool {
-	if !s.isOtherBroker(other.Endpoint) {
-		return true
-	}
+	named := other.NamedUpTo.Load() // before the look at its partitions, so that those are complete
 	for i := range p.Stamps {
 		at := p.Stamps[i].Place
 		if at.Client != "" && s.identity.HasWritten(other.Link, topics.Partition{Topic: at.Topic, Index: at.Partition}) {
 			return true
 		}
 	}
-	return false
+	return !s.isOtherBroker(other.Endpoint) && named < other.Conn.Mark().Bytes
 }
 
 // isOvertaken reports whether p must be dropped, since a newer connection has written to one of its partitions without
