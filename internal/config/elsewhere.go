@@ -19,7 +19,7 @@ func FaultsElsewhere(given map[string]string, complete bool) Faults {
 	if len(faults) > 0 || !complete || len(values) < len(given) {
 		return faults
 	}
-	values = cleanAll(values)
+	values = parse(values).values
 	environ := []string{inPodVar + "=elsewhere", "AWS_REGION=elsewhere"} // EKS adds the region
 	for name := range values {
 		switch {

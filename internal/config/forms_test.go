@@ -187,6 +187,15 @@ func TestDoubtfulValuesThatCanWork(t *testing.T) {
 	}
 }
 
+// A value is read once, so Oncegate uses what it shows.
+func TestQuotesKeepAHashSign(t *testing.T) {
+	t.Parallel()
+	environ := []string{`UPSTREAM_SASL_AUDIENCE="a # b"`}
+	if c, _, _ := Load(environ); c.UpstreamSASLAudience != "a # b" || !strings.Contains(c.Values(environ), " a # b\n") {
+		t.Errorf("%q", c.UpstreamSASLAudience)
+	}
+}
+
 // A misplaced quote in a JAAS line makes the password a part of the user.
 func TestPasswordInTheUserIsNotShown(t *testing.T) {
 	t.Parallel()

@@ -43,24 +43,26 @@ func (all *URLs) UnmarshalText(b []byte) error {
 	return nil
 }
 
-// LoadRegistry reads only the settings of the Schema Registry from environ. An error is of type Faults.
-func LoadRegistry(environ []string) (c Config, err error) {
-	faults := c.readRegistry(valuesOf(environ))
-	if len(faults) > 0 {
-		return c, faults
+// LoadRegistry is like Load, but checks only the settings of the Schema Registry. Use no others of its result.
+func LoadRegistry(environ []string) (Config, error) {
+	r, _ := complete(environ)
+	if faults := r.config.checkRegistry(r); len(faults) > 0 {
+		return r.config, faults
 	}
-	return c, nil
+	return r.config, nil
 }
 
-// readRegistry reads the settings of the Schema Registry. If one has a fault, c has no registry.
-func (c *Config) readRegistry(values map[string]string) (faults Faults) {
-	plain := false
+// checkRegistry returns the faults in the settings of the Schema Registry. If there is one, it removes the registry from c.
+func (c *Config) checkRegistry(r *reading) (faults Faults) {
+	values, plain := r.values, false
 	for i := range settings {
 		name := settings[i].name
 		if !strings.HasPrefix(name, registryPrefix) || values[name] == "" {
 			continue
 		}
-		faults = append(faults, settings[i].parse(c, values)...)
+		if fault := r.faults[name]; fault != "" {
+			faults = append(faults, fault)
+		}
 		switch {
 		case name == registryURL: // it comes first
 			plain = len(c.SchemaRegistryURL) > 0 && !strings.Contains(strings.Join(c.SchemaRegistryURL, ","), "https://")

@@ -33,13 +33,6 @@ func (a *Addresses) UnmarshalText(b []byte) (err error) {
 // Port is a TCP port.
 type Port uint16
 
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (p *Port) UnmarshalText(b []byte) error {
-	n, err := input.Port(string(b))
-	*p = Port(n)
-	return err
-}
-
 // ParsePorts reads a list of at least one port.
 func ParsePorts(text string) (ports []uint16, err error) {
 	for _, one := range input.List(text) {
@@ -58,25 +51,11 @@ func ParsePorts(text string) (ports []uint16, err error) {
 // Bytes is a size, as input.Size reads it.
 type Bytes int64
 
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (v *Bytes) UnmarshalText(b []byte) error {
-	n, err := input.Size(string(b))
-	*v = Bytes(n)
-	return err
-}
-
 // Choice is one of the words that the setting accepts.
 type Choice string
 
 // Switch is on or off.
 type Switch bool
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (s *Switch) UnmarshalText(b []byte) error {
-	on, err := input.Switch(string(b))
-	*s = Switch(on)
-	return err
-}
 
 // Raising says which batches are sent with acks=all.
 type Raising string
