@@ -63,14 +63,15 @@ type Raising string
 // The values of Raising.
 const (
 	RaiseOff    Raising = "off"
-	RaiseOn     Raising = "on"     // those with acks=1
+	RaiseAuto   Raising = "auto"   // those with acks=1, unless followers are slow or missing
+	RaiseOn     Raising = "on"     // all with acks=1
 	RaiseAlways Raising = "always" // also those with acks=0
 )
 
-// raisingOf reads a Switch, or the word always.
+// raisingOf reads a Switch, or the word auto or always.
 func raisingOf(text string) (Raising, error) {
-	if _, err := input.Word(text, string(RaiseAlways)); err == nil {
-		return RaiseAlways, nil
+	if word, err := input.Word(text, string(RaiseAuto), string(RaiseAlways)); err == nil {
+		return Raising(word), nil
 	}
 	on, err := input.Switch(text)
 	if on {

@@ -82,7 +82,7 @@ func startStage(t *testing.T, s setting) *stage {
 		base, err := kafka.FreePorts(brokerPorts)
 		must(t, err)
 		settings := []string{
-			"LOG_LEVEL=info", "RAISE_ACKS=" + map[bool]string{false: "on", true: "always"}[s.raisesAcks0],
+			"LOG_LEVEL=info", "RAISE_ACKS=" + map[bool]string{false: "auto", true: "always"}[s.raisesAcks0],
 			fmt.Sprint("BROKER_LISTEN_BASE=", base), fmt.Sprint("BROKER_LISTEN_COUNT=", brokerPorts),
 		}
 		g := gate.Start(kafka.LogsFirst(t), binary, bootstrap, "127.0.0.1", append(settings, s.rule...)...)

@@ -132,6 +132,9 @@ func DeniesLeading(code int16) bool {
 // LacksReplicas reports whether an error is NOT_ENOUGH_REPLICAS or NOT_ENOUGH_REPLICAS_AFTER_APPEND.
 func LacksReplicas(code int16) bool { return code == 19 || code == 20 }
 
+// BlamesFollowers is LacksReplicas, or REQUEST_TIMED_OUT. A leader gives that after waiting in vain for its followers.
+func BlamesFollowers(code int16) bool { return LacksReplicas(code) || code == 7 }
+
 // RefusesCodec reports whether an error for a compressed batch is about its codec. UNSUPPORTED_FOR_MESSAGE_FORMAT can also be
 // about a stamp, which the caller must rule out.
 func RefusesCodec(code int16) bool { return code == 43 || code == 76 }

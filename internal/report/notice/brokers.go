@@ -136,7 +136,7 @@ var (
 	})
 	TooFewReplicas = aboutBrokers.declare(Kind{
 		Text:   "a client with acks=1 got errors that Kafka alone would not give: Oncegate asks for acks=all, and too few replicas are in sync",
-		Remedy: "repair the topic's replicas; RAISE_ACKS=off keeps acks=1 on topics without an enforced rule",
+		Remedy: "repair the topic's replicas; RAISE_ACKS=auto falls back on acks=1 for topics without an enforced rule",
 		Level:  WritesFail,
 		Ends:   WritesSucceed,
 	})
@@ -146,6 +146,6 @@ var (
 		Remedy: "nothing, if the producer can wait; otherwise set RAISE_ACKS=off, at the risk of losses",
 		Level:  Info,
 		Ends:   QuietHour,
-		Help:   "Waiting keeps the producer's messages through a change of leader. `RAISE_ACKS=off` suits producers that prefer speed. A client that gives up meanwhile may cause duplicates, so let it wait for 30 seconds",
+		Help:   "Waiting keeps the producer's messages through a change of leader. With `RAISE_ACKS=auto`, a partition's batches go with `acks=1` after two seconds. `RAISE_ACKS=off` suits producers that prefer speed. A client that gives up meanwhile may cause duplicates, so let it wait for 30 seconds",
 	})
 )

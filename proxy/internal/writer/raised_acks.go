@@ -1,11 +1,14 @@
 package writer
 
 import (
+	"context"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+	"github.com/oncegate/oncegate/proxy/internal/writer/followers"
 )
 
 // slowReplicaAfter is more than a busy broker takes, and less than the shortest timeout that is common in clients.
@@ -28,4 +31,23 @@ func (s *Set) noticeSlowReplica(w *Writer, code int16, now int64) {
 		return
 	}
 	s.client.NoticeOnce(notices.Notice{Kind: notice.SlowReplica, Topic: w.Name})
+}
+
+// WatchFollowers must run for as long as clients write.
+func (c *Config) WatchFollowers(ctx context.Context) { c.followers.Watch(ctx, c.Cluster, &c.Leaders) }
+
+func (w *Writer) leaderAt(l *link) followers.Leader {
+	return followers.Leader{Topic: w.Name, TopicID: w.TopicID, Node: l.node}
+}
+
+// noteFollowers learns from the response to a batch that may be lowered, before the core decides on it.
+func (s *Set) noteFollowers(out *outgoing, l *link, a *wire.PartitionResponse) {
+	w, all := out.writer, &s.cfg.followers
+	switch isLowered := out.acks == 1; {
+	case isLowered && a.ErrorCode == wire.None:
+		all.NoteStored(w.leaderAt(l), w.Index, a.BaseOffset)
+	case !isLowered && produceerr.BlamesFollowers(a.ErrorCode):
+		all.NoteMissed(w.leaderAt(l), w.Index)
+		w.core.FollowersLag = all.Lag(w.leaderAt(l), w.Index)
+	}
 }

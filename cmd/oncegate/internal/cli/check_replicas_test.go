@@ -53,12 +53,13 @@ func TestCheckWarnsOfTooFewReplicas(t *testing.T) {
 		remedy   string
 	}{
 		"enough":                      {minimum: "2", inSync: 2},
-		"too few":                     {minimum: "2", inSync: 1, topics: "orders", remedy: "set RAISE_ACKS=off"},
+		"too few":                     {minimum: "2", inSync: 1, settings: []string{"RAISE_ACKS=on"}, topics: "orders", remedy: "set RAISE_ACKS=auto"},
+		"acks are lowered again":      {minimum: "2", inSync: 1},
 		"acks are not raised":         {minimum: "2", inSync: 1, settings: []string{"RAISE_ACKS=off"}},
 		"no producer id is added":     {minimum: "2", inSync: 1, settings: []string{"STAMP=off"}},
 		"a rule always raises them":   {minimum: "2", inSync: 1, settings: []string{"RAISE_ACKS=off", rule}, topics: "orders", remedy: "enforced rule"},
 		"all replicas are enough":     {minimum: "4", inSync: 3},
-		"Kafka 3.6 wants the minimum": {minimum: "4", inSync: 3, oldKafka: true, topics: "orders, payments", remedy: "set RAISE_ACKS=off"},
+		"Kafka 3.6 wants the minimum": {minimum: "4", inSync: 3, oldKafka: true, settings: []string{"RAISE_ACKS=on"}, topics: "orders, payments", remedy: "set RAISE_ACKS=auto"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			opts := []kfake.Opt{kfake.BrokerConfigs(map[string]string{"min.insync.replicas": c.minimum})}

@@ -84,7 +84,10 @@ func (s *Step) Settle(part *writer.Part) {
 	}
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	if st.Sent {
+	switch {
+	case st.Sent && part.Lowered:
+		s.cfg.Receipts.StoredAtLeader(&st.Batch, searchFrom(part))
+	case st.Sent:
 		s.cfg.Receipts.RecordOutcome(&st.Batch, stamp.Stored, part.WrittenAt)
 	}
 	switch {

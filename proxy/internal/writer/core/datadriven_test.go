@@ -29,7 +29,7 @@ type dialogue struct {
 
 var (
 	codes = map[string]int16{
-		"NONE": 0, "NOT_LEADER_OR_FOLLOWER": 6, "MESSAGE_TOO_LARGE": 10, "NOT_ENOUGH_REPLICAS": 19,
+		"NONE": 0, "REQUEST_TIMED_OUT": 7, "NOT_LEADER_OR_FOLLOWER": 6, "MESSAGE_TOO_LARGE": 10, "NOT_ENOUGH_REPLICAS": 19,
 		"OUT_OF_ORDER_SEQUENCE_NUMBER": 45, "UNKNOWN_PRODUCER_ID": 59, "INVALID_RECORD": 87,
 		"UNKNOWN_SERVER_ERROR": -1, "UNKNOWN_TOPIC_OR_PARTITION": 3, "UNSUPPORTED_FOR_MESSAGE_FORMAT": 43, "POLICY_VIOLATION": 44,
 	}
@@ -62,6 +62,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 			if p.Acks == 0 {
 				p.Acks, p.Acks0 = -1, true
 			}
+			p.MayLower = td.HasArg("raised")
 			if td.HasArg("rule") {
 				p.Origin = Filtered
 			}
@@ -72,6 +73,8 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		}
 	case "wait":
 		d.now += int64(number("ms", 0)) * millisecond
+	case "followers":
+		d.w.FollowersLag = td.HasArg("lag")
 	case "respond":
 		r := response{Code: codes[code], Offset: int64(number("offset", -1)), Lost: td.HasArg("lost")}
 		if i := number("blames", -1); i >= 0 {

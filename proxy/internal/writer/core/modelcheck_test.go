@@ -31,6 +31,7 @@ var (
 	halving     = small{parts: 4, faults: 1, invalid: 3, ruled: 0b11111}
 	told        = small{parts: 4, faults: 2, kills: 1, losses: 1, ownLogin: true}
 	mixedAcks   = small{parts: 4, faults: 2, acks: "1a1aa"}
+	raised      = small{parts: 4, faults: 3, acks: "rrar"}
 	lowering    = small{parts: 4, faults: 3, acks: "00a0a"}
 	final       = small{parts: 4, finals: 2, losses: 1}
 	finalLate   = small{parts: 4, finals: 1, faults: 1}
@@ -55,6 +56,7 @@ func TestModelCheck_Slow(t *testing.T) {
 		"a rule": ruled, "parts with and without ids": mixed, "an invalid part under a rule": halving,
 		"a client's own login": told,
 		"acks=1 and acks=all":  mixedAcks, "acks=0 and acks=all": lowering, "final errors": final, "a final error and a fault": finalLate,
+		"followers that fail":           raised,
 		"a codec that the broker lacks": otherCodec, "a broker that takes no stamps": unstampable,
 		"a backfill": backfill, "a backfill under a rule": ruledOld,
 		"Redpanda": redpanda, "Redpanda and a client's own login": unfenced,

@@ -23,7 +23,7 @@ type small struct {
 	unreadable  bool   // the user lacks READ
 	ownLogin    bool   // the writer can't retry
 	ruled       uint   // a bit for each part that is under a rule
-	acks        string // what each part's client asks for: 0, 1, or a for all; "" means all
+	acks        string // what each part's client asks for: 0, 1, r for a 1 that is raised, or a for all; "" means all
 	finals      int    // errors that no client retries, and that have nothing to do with the records
 	invalidCode int16  // the error for the invalid part, if it is not INVALID_RECORD
 	noStamps    bool   // the broker refuses each batch with a producer id
@@ -56,6 +56,7 @@ const (
 const (
 	codeUnknown     = -1
 	codeNotLeader   = 6
+	codeTimedOut    = 7
 	codeFormat      = 43
 	codePolicy      = 44
 	codeTooFew      = 19
@@ -189,6 +190,7 @@ func (w *world) key() string {
 	stamp(w.filter.slot)
 	stamp(c.next)
 	stamp(c.trusted)
+	flags(c.FollowersLag)
 	for _, o := range w.outcomes {
 		put(int(o))
 	}
@@ -243,6 +245,11 @@ func (w *world) actions() (all []model.Action) {
 		}
 	})
 	add(mayFail && w.requests[0].acks == -1, true, "NOT_ENOUGH_REPLICAS", func() { w.faults--; w.handle(codeTooFew, false) })
+	add(mayFail && w.requests[0].acks == -1 && strings.Contains(w.acks, "r"), true, "the followers are slow", func() {
+		w.faults--
+		w.handle(codeTimedOut, true)
+	})
+	add(w.w.FollowersLag, false, "the followers catch up", func() { w.w.FollowersLag = false })
 	mayRefuse := w.finals > 0 && len(w.requests) > 0
 	add(mayRefuse, true, "POLICY_VIOLATION", func() { w.finals--; w.handle(codePolicy, false) })
 	add(mayRefuse, true, "UNKNOWN_SERVER_ERROR before the append", func() { w.finals--; w.handle(codeUnknown, false) })
@@ -270,8 +277,13 @@ func (w *world) asked(part int) int16 {
 	if part >= len(w.acks) || w.acks[part] == 'a' {
 		return -1
 	}
+	if w.isRaised(part) {
+		return 1
+	}
 	return int16(w.acks[part] - '0')
 }
+
+func (w *world) isRaised(part int) bool { return part < len(w.acks) && w.acks[part] == 'r' }
 
 // remembered returns Part.Remembered.
 func (w *world) remembered() int64 {
@@ -286,7 +298,8 @@ func (w *world) add() {
 	if w.added+1 == w.invalid && w.invalidCode == codeFormat {
 		p.Codec = 2
 	}
-	if w.asked(w.added) == 1 && w.bug != acksJoined {
+	p.MayLower = w.isRaised(w.added)
+	if w.asked(w.added) == 1 && !p.MayLower && w.bug != acksJoined {
 		p.Acks = 1
 	}
 	if w.ruled&(1<<w.added) != 0 {
@@ -429,6 +442,9 @@ func (w *world) respond() {
 	if at >= 0 {
 		oldest = w.w.batches[0].Stamp
 	}
+	if strings.Contains(w.acks, "r") && (r.Code == codeTooFew || r.Code == codeTimedOut) {
+		w.w.FollowersLag = true
+	}
 	switch {
 	case at < 0:
 	case w.bug == laterSuccessIsProof && r.Code == 0:
@@ -558,6 +574,8 @@ func (w *world) collect() {
 			w.found = fmt.Sprint("a wrong offset for part ", a.Of)
 		case a.Outcome == Stored && !a.Filtered && w.asked(a.Of) == -1 && w.seen[a.Of].acks != -1:
 			w.found = fmt.Sprint("a success without the replicas for part ", a.Of)
+		case a.Outcome == Stored && w.isRaised(a.Of) && w.seen[a.Of].acks != -1 && !a.Lowered:
+			w.found = fmt.Sprint("only the leader may have it, and nobody is told: part ", a.Of)
 		case a.Outcome == Stored, a.Filtered:
 		case a.Response.Code == codeTooFew && w.asked(a.Of) == 0:
 			w.found = fmt.Sprint("lost for lack of replicas: part ", a.Of)
