@@ -40,6 +40,11 @@ func (w *Writer) leaderAt(l *link) followers.Leader {
 	return followers.Leader{Topic: w.Name, TopicID: w.TopicID, Node: l.node}
 }
 
+// FollowersLag reports whether a partition gets acks=1 at its client's broker, since its followers lag.
+func (s *Set) FollowersLag(w *Writer) bool {
+	return s.cfg.followers.Lag(followers.Leader{Topic: w.Name, TopicID: w.TopicID, Node: s.client.Endpoint.Node}, w.Index)
+}
+
 // noteFollowers learns from the response to a batch that may be lowered, before the core decides on it.
 func (s *Set) noteFollowers(out *outgoing, l *link, a *wire.PartitionResponse) {
 	w, all := out.writer, &s.cfg.followers

@@ -99,6 +99,30 @@ func TestABatchWaitsBrieflyForASlowFollower(t *testing.T) {
 	})
 }
 
+// Web requests send equal messages, and wait for one second. Only the first one fails. Kafka alone stores all.
+func TestEqualMessagesWhileAFollowerHangs(t *testing.T) {
+	t.Parallel()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		r := b.NewRig(Patient, raiseAuto)
+		followers := withSlowFollowers(r)
+		followers.areSlow.Store(true)
+		click := func() *kmsg.ProduceRequest { return ProduceRequest(9, 1, Plain(0, "a", time.Now().UnixMilli())) }
+		first := r.Dial(t)
+		first.Send(click())
+		time.Sleep(time.Second)
+		first.Conn.Close()
+		for range 3 {
+			time.Sleep(1200 * time.Millisecond)
+			c := r.Dial(t)
+			c.Conn.SetDeadline(time.Now().Add(time.Second))
+			Expect(t, "error", c.Produce(click())[0].Code, 0)
+			c.Conn.Close()
+		}
+		followers.areSlow.Store(false)
+		Expect(t, "log", r.Dial(t).Values(), "aaaa")
+	})
+}
+
 // A leader is cut off from the other brokers, and goes on taking acks=1. With Kafka alone, c is lost, too.
 func TestAReplacedLeaderGetsNoLoweredBatches(t *testing.T) {
 	t.Parallel()

@@ -31,6 +31,15 @@ func searchFrom(part *writer.Part) int64 {
 	return max(step.UnknownOffset, part.WrittenAt-int64(part.Before))
 }
 
+// isNewWhileFollowersLag reports whether a batch is stored without a search, which could only fail now. Nothing proves that it is a
+// retry. The equal messages of a program that gives up soon would otherwise all wait for one copy, and be lost.
+func (s *Step) isNewWhileFollowersLag(p *step.Request, r *retry) bool {
+	if !s.MayLower(p, r.index) || !s.set.FollowersLag(s.taken[r.index]) {
+		return false
+	}
+	return s.cfg.Receipts.Compare(p.Stamps[r.index].Place, r.digests) != stamp.Proven
+}
+
 // waitsInVain reports whether a search for the retry in batch i has failed for too long because of the followers. Its client
 // would get errors until they are back, and lose the messages behind it. So the retry is stored again.
 func (s *Step) waitsInVain(p *step.Request, i int, c *stamp.Copy, err error) bool {
