@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -106,8 +107,9 @@ func TestBatchTooLargeForARuleIsNamed_NoRace(t *testing.T) {
 		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.Keys.Rules[0].Observe = observe })
 		twice(r, t) // another notice about the topic must not hide this one
 		client := r.Client(t, kgo.ProducerBatchMaxBytes(64<<20), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
-		if err := client.ProduceSync(t.Context(), kgo.SliceRecord(bytes.Repeat([]byte{0}, 33<<20))).FirstErr(); err != nil {
-			t.Fatal(err)
+		err := client.ProduceSync(t.Context(), kgo.SliceRecord(bytes.Repeat([]byte{0}, 33<<20))).FirstErr()
+		if observe && err != nil || !observe && !errors.Is(err, kerr.MessageTooLarge) {
+			t.Fatalf("with observe=%t, the error is %v", observe, err)
 		}
 		r.SaidOnce(t, "too large to read", "32 MiB")
 	}

@@ -49,6 +49,24 @@ func TestUnreadableBatchIsRejected(t *testing.T) {
 	Expect(t, "log end", r.Direct(t).End(0), 3)
 }
 
+// The ids of a batch that is too large to be read can't be checked, so it would store repeats.
+func TestTooLargeBatchDoesNotPassARule(t *testing.T) {
+	t.Parallel()
+	r := NewRig(t, ByHeader)
+	c, direct := r.Dial(t), r.Direct(t)
+	repeat := kmsg.Record{Value: []byte("a"), Headers: []kmsg.Header{{Key: "id", Value: []byte("1")}}}
+	Expect(t, "first", c.Produce(requestWith(1, packed(batches.Plain(), repeat)))[0].Code, 0)
+	huge := []kmsg.Record{repeat, {Value: make([]byte, 33<<20)}}
+	tooLarge := packed(batches.Plain(), huge...)
+	Expect(t, "too large", c.Produce(requestWith(1, tooLarge))[0].Code, wire.MessageTooLarge)
+	Expect(t, "idempotent", c.Produce(requestWith(-1, packed(kmsg.RecordBatch{ProducerID: c.ProducerID()}, huge...)))[0].Code, wire.MessageTooLarge)
+	Expect(t, "the repeat alone", c.Produce(requestWith(1, packed(batches.Plain(), repeat))), []Answer{{0, 0, 0}})
+	Expect(t, "log end", direct.End(0), 1)
+	c.Send(requestWith(0, tooLarge))
+	Eventually(t, "with acks=0, which nobody sends again, it is stored", func() bool { return direct.End(0) == 3 })
+	Expect(t, "the control: Kafka takes it", direct.Produce(requestWith(1, tooLarge))[0].Code, 0)
+}
+
 // A repeat that can't become a dead letter gets a final error. Other batches don't suffer.
 func TestInvalidDeadLetter(t *testing.T) {
 	t.Parallel()
