@@ -17,6 +17,7 @@ func (s *Pipeline) Pass(size int) bool {
 	if !isTooLarge && (forIDs > 0 || s.wouldStampAny()) {
 		return false
 	}
+	_ = s.stamping.AwaitResent() // if the connection has ended, the request is not written either
 	s.cfg.Stats.Unprotected.Add(uint64(len(s.view.Partitions)))
 	var how roster.How
 	for i := range s.view.Partitions {

@@ -3,10 +3,12 @@ package nonidempotent_test
 import (
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
@@ -83,6 +85,54 @@ func TestBatchesOfClientsThatAreGone(t *testing.T) {
 		stored = append(stored, string(r.Value))
 	}
 	Expect(t, "log", stored, []string{"w", "a", "b", "c", "d", "x"})
+}
+
+// A program makes up its client id, and is restarted with Oncegate. What the next process sends again must not be stored
+// behind that program's newer values.
+func TestBatchesThatAreSentAgainStayAheadOfOtherClients(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		acks         int16
+		isIdempotent bool
+		change       func(*proxy.Config)
+	}{
+		"plain":              {1, false, func(*proxy.Config) {}},
+		"idempotent":         {-1, true, func(*proxy.Config) {}},
+		"acks=0":             {0, false, func(c *proxy.Config) { c.RaiseAcks0 = false }},
+		"acks=0 with stamps": {0, false, func(c *proxy.Config) { c.RaiseAcks0 = true }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			first, old, handled := NewUnansweredBehind(t, []bool{false})
+			old.Send(ProduceRequest(9, 1, Plain(0, "open", Recent)))
+			Eventually(t, "it is on its way", handled)
+			var ready atomic.Bool
+			first.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				first.Broker.KeepControl()
+				h, _ := wire.PeekBatch(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records)
+				if ready.Load() || h.RecordCount == 1 {
+					return nil, nil, false
+				}
+				return Refusal(req, wire.NotEnoughReplicas), nil, true
+			})
+			second := NewJournaled(t, first.Broker, first.Snapshot(t), Patient, c.change)
+			other, newer := second.DialAs(t, second.BrokerAddr, "other"), Plain(0, "x", Recent)
+			Expect(t, "another partition", other.Produce(ProduceRequest(9, 1, Plain(1, "y", Recent))), []Answer{{1, 0, 0}})
+			Expect(t, "the control: Kafka takes newer values", second.Direct(t).Produce(ProduceRequest(9, 1, Plain(0, "-", Recent)))[0].Code, 0)
+			if c.isIdempotent {
+				newer.PID, newer.Epoch, newer.First = other.ProducerID(), 0, 0
+			}
+			other.Send(ProduceRequest(9, c.acks, newer))
+			if c.acks == 0 {
+				other.Conn.Close()
+			}
+			time.Sleep(overdue) // time to overtake
+			ready.Store(true)
+			direct := second.Direct(t)
+			Eventually(t, "all are stored", func() bool { return direct.End(0) == 7 })
+			Expect(t, "log", direct.Values(), "w-openx")
+		})
+	}
 }
 
 // The retry was written into the slot of a batch that an earlier process had left. A second

@@ -83,11 +83,29 @@ func sendLeft(ctx context.Context, cfg *Config, set *writer.Set, at stamp.Place,
 	if parts == nil {
 		return
 	}
+	defer cfg.Receipts.EndResending(at)
 	to := writer.Target{Partition: topics.Partition{Topic: at.Topic, Index: at.Partition}, Name: first.Topic.Name, TopicID: first.Topic.ID, Version: recoveryVersion}
 	if err := set.Finish(to, parts, first.SentAt); err != nil && ctx.Err() == nil {
 		notice.RecoveryFailed.Log(cfg.Log,
 			zap.String("topic", to.Name), zap.Int32("partition", at.Partition), zap.Error(err))
 	}
+}
+
+// AwaitResent waits until Recover has sent the batches for the request's partitions, or has given up. They must not be stored
+// behind newer values, whoever writes those: a program that was restarted, too, may have made up another client id.
+//
+// It also waits if the client has disconnected, since its request is still forwarded. It fails only if the connection has ended.
+func (s *Step) AwaitResent() error {
+	for i := 0; i < len(s.view.Partitions) && s.cfg.Receipts.IsResending(); {
+		part := &s.view.Partitions[i]
+		changed := s.cfg.Receipts.Resending(s.client.Topics.Known(part.Topic, part.TopicID), part.Index)
+		if changed == nil {
+			i++
+		} else if err := s.conn.Wait(changed, nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // recoveryVersion is the first version of Produce that takes every codec.
