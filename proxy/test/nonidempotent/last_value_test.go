@@ -145,6 +145,34 @@ func TestDeletedCopyPaysForNothing(t *testing.T) {
 	}
 }
 
+// The same, but Oncegate has seen the broker's success before the message is deleted.
+func TestStoredCopyThatIsDeletedPaysForNothing(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		deleted    int64
+		retry, log string
+	}{
+		"the control: nothing is deleted": {1, "ab", "ab"},
+		"all":                             {3, "ab", "ab"},
+		"with a new message":              {3, "abc", "abc"},
+		"a part":                          {2, "ab", "bab"},
+		"a part that is not retried":      {2, "b", "b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := NewRig(t)
+			direct := r.Direct(t)
+			direct.Produce(ProduceRequest(9, 1, Plain(0, "w", 7)))
+			r.HangUp(t, r.Dial(t), Plain(0, "ab", 7))
+			purge := kmsg.NewPtrDeleteRecordsRequest()
+			purge.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: Topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: c.deleted}}}}
+			Expect(t, "purge", direct.Ask(purge).(*kmsg.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode, 0)
+			Expect(t, "retry", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, c.retry, 7)))[0].Code, 0)
+			Expect(t, "messages in the log", direct.End(0)-c.deleted, int64(len(c.log)))
+		})
+	}
+}
+
 // abandon sends a request and closes the connection before the broker answers. Meanwhile, f runs.
 func abandon(r *Rig, t *testing.T, req *kmsg.ProduceRequest, f func()) {
 	t.Helper()
