@@ -163,6 +163,19 @@ func TestRequestsThatWereWaitedForInVainAreDropped(t *testing.T) {
 	Expect(t, "log", c.Values(), "x")
 }
 
+// Messages without a record key are dropped, too, since the newer connection may have stored their retries.
+func TestRetriesOfRequestsThatWereWaitedForInVainAreStoredOnce(t *testing.T) {
+	t.Parallel()
+	r := newStallingRig(t, kmsg.Metadata, func(c *proxy.Config) { c.GiveUp = overdue })
+	first, s := r.start(t, "a")
+	exit(t, first, s)
+	c := r.Dial(t)
+	Expect(t, "error", c.Produce(Singles(-1, -1, "a")[0])[0].Code, 0)
+	r.resume()
+	r.AwaitSessions(t, 1)
+	Expect(t, "log", c.Values(), "a")
+}
+
 // The retry waits while its first attempt is sent again, and the broker never answers that. Then the client goes.
 func TestAClientLeavesWhileItsDoubtsHang(t *testing.T) {
 	t.Parallel()
