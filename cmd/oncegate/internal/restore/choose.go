@@ -89,6 +89,8 @@ type chooser struct {
 	byContent     bool
 	onlyConflicts bool
 	originals     *originals
+	// tombstonesSince is the time before which compaction may have removed tombstones; 0 if it removes none.
+	tombstonesSince int64
 
 	isStored    map[[2]uint64]bool
 	hasFirst    map[[2]uint64]bool // by the rule's id
@@ -289,7 +291,7 @@ func (c *chooser) choose(m message) choice {
 		return known
 	case isKnown && !c.byContent:
 		return overtaken
-	case !isKnown && !c.hasFirstCopy(m), !r.restored && !m.isLater(r.last), c.stayedOut[m.id]:
+	case !isKnown && !c.hasFirstCopy(m), c.mayBeDeleted(m, r), !r.restored && !m.isLater(r.last), c.stayedOut[m.id]:
 		c.leave(m)
 		return outdated
 	}
@@ -322,15 +324,19 @@ func (c *chooser) isSettled(m message) bool {
 	return m.decided == ledger.Dismissed || !canTell
 }
 
-// isOutdated reports whether a letter that a person wants could replace a later value. If the topic has neither its original nor
-// its record key, that key may have been deleted.
+// isOutdated reports whether a letter that a person wants could replace a later value.
 func (c *chooser) isOutdated(m message) bool {
 	r := c.rows[m.recordKey]
 	if r == nil {
 		return false
 	}
-	mayBeDeleted := r.last.timestamp == math.MinInt64 && !c.hasFirstCopy(m)
-	return mayBeDeleted || !m.isLater(r.last) || c.stayedOut[m.id]
+	return c.mayBeDeleted(m, r) || !m.isLater(r.last) || c.stayedOut[m.id]
+}
+
+// mayBeDeleted reports whether the topic lacks a letter's record key, and may have had a later tombstone for it. If the original
+// is still there, it has another record key. Then only the letter's age shows that such a tombstone would be there, too.
+func (c *chooser) mayBeDeleted(m message, r *row) bool {
+	return r.last.timestamp == math.MinInt64 && (!c.hasFirstCopy(m) || m.sent < c.tombstonesSince)
 }
 
 // leaveIfOutdated keeps a retry from passing for a later value than its first attempt was.

@@ -166,6 +166,24 @@ func TestDecideOnACompactedTopic(t *testing.T) {
 	clitest.Expect(t, clitest.RestoreLetter+"0/0-3 --dismiss", 0, "in the topic already", "open conflicts of payments: 0\n")
 }
 
+// A conflict has another record key than its original. That key may have been deleted since, and compaction removes the
+// tombstone after delete.retention.ms.
+func TestAConflictOutlivesTheTombstoneOfItsRecordKey(t *testing.T) {
+	t.Parallel()
+	for _, args := range []string{"--letter 0/0", "--conflicts --id a"} {
+		for retention, missing := range map[string]int{"7200000": 0, "1800000": 1} { // the conflict is an hour old
+			broker := clitest.Broker(t, "left-out")
+			direct := clitest.Producer(t, broker)
+			audited.CreateTopic(t, direct, "payments", 1, map[string]*string{"cleanup.policy": new("compact"), "delete.retention.ms": &retention})
+			clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS="+clitest.PaymentsRule)
+			clitest.Produce(t, direct, "payments", clitest.Payment("a", "1", 5, 0))
+			clitest.Produce(t, direct, "left-out", clitest.LetterOf(clitest.Payment("a", "2", 6, 1), 0, true))
+			clitest.Expect(t, clitest.RestorePayments+args, missing)
+			clitest.ExpectRecords(t, broker, "payments", int64(2-missing))
+		}
+	}
+}
+
 func TestADecisionLiesInEachPartitionOfItsConflict(t *testing.T) {
 	t.Parallel()
 	for args, open := range map[string]int{"--letter 0/0,1/0": 0, "--conflicts": 0, "--letter 0/0 --dismiss": 0, "--letter 0/0 --dismiss;--letter 0/0 --reopen": 1} {

@@ -38,6 +38,9 @@ func (req Request) newChooser() *chooser {
 	c := newChooser(req.keepsLastValues(), req.By != nil && req.By.OnlyKeyOrContent() && !req.OnlyConflicts)
 	c.onlyConflicts = req.OnlyConflicts
 	c.originals = newOriginals(req.Topic.Compacted(), req.Window.Milliseconds())
+	if req.Topic.Compacted() {
+		c.tombstonesSince = req.Now.UnixMilli() - req.Topic.TombstonesLast
+	}
 	return c
 }
 
