@@ -238,6 +238,17 @@ func TestExceptionsAreNoticed(t *testing.T) {
 		write(c, Plain(0, "ab", Recent))
 		return r
 	})
+	check(counts.Deleted, 2, func(t *testing.T) *Rig { // among a new message, and a repeat whose original is still there
+		r := NewKeyedRig(t)
+		c := r.Dial(t)
+		write(c, Plain(0, "abc", Recent))
+		req := kmsg.NewPtrDeleteRecordsRequest()
+		req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: Topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 2}}}}
+		r.Direct(t).Ask(req)
+		write(c, Plain(0, "ad", Recent))
+		write(c, Plain(0, "cb", Recent))
+		return r
+	})
 	check(counts.TooFewReplicas, 2, func(t *testing.T) *Rig {
 		r := NewRig(t)
 		for _, acks := range []int16{-1, 1} { // Kafka alone refuses the first, too

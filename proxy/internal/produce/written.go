@@ -78,9 +78,6 @@ func (s *Pipeline) countFiltered(part *writer.Part) {
 		s.client.CountDuplicate(len(part.Batch))
 		s.client.NoteStopped(stats.LeftOut, []byte(to.Name), to.TopicID, to.Index, part.Response.BaseOffset)
 		s.showOnStatusPage(to.Partition, true)
-		if a := &part.Response; a.BaseOffset >= 0 && a.BaseOffset < a.LogStartOffset {
-			s.client.CountException(counts.Deleted, []byte(to.Name), to.TopicID, count)
-		}
 	case part.Skipped > 0:
 		counters.PartlyLeftOut.Add(1)
 		counters.Clients.Retried(s.client.Name())

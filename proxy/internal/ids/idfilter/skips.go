@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
 	"github.com/oncegate/oncegate/proxy/internal/report/notices"
 )
 
@@ -54,6 +55,28 @@ func (rep *reporter) checkSkipped(kb *idtable.Batch, written []bool) {
 	if decoded, err := records.Open(kb.Raw); err == nil {
 		defer decoded.Release()
 		rep.noticeCounters(decoded, &kb.Identity, counters)
+	}
+}
+
+// countDeleted counts the skipped records whose originals lie before the start of their logs, as far as that is known.
+func (rep *reporter) countDeleted(kb *idtable.Batch, written []bool) {
+	var deleted int32
+	var start int64
+	at := topics.Partition{Topic: kb.Producer.Topic, Index: -1}
+	for r := range kb.Verdict.Repeats() {
+		if written[r.Index] || r.Conflicts || r.Original.Offset < 0 {
+			continue
+		}
+		if r.Original.Partition != at.Index {
+			at.Index = r.Original.Partition
+			rep.client.Topics.WithLog(at, func(l *topics.Log) { start = l.Start })
+		}
+		if r.Original.Offset < start {
+			deleted++
+		}
+	}
+	if deleted > 0 {
+		rep.client.CountException(counts.Deleted, []byte(kb.Topic), kb.TopicID, deleted)
 	}
 }
 
