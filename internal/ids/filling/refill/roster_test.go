@@ -82,3 +82,15 @@ func TestAFailoverTakesAShorterWindowOffTheRoster(t *testing.T) {
 		t.Errorf("%v gives the damage %d, due: %t", mended, damage, isDue)
 	}
 }
+
+func TestALongerWindowCountsUntilItsEntriesExpire(t *testing.T) {
+	r := Roster{Members: []Member{{Party: Party{Window: 100}, Until: 1000}}}
+	for _, c := range []struct {
+		window, now int64
+		want        bool
+	}{{10, 1099, true}, {10, 1100, false}, {100, 1000, false}, {200, 1000, false}} {
+		if got := r.HasLonger(Party{Window: c.window}, c.now); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
