@@ -114,3 +114,17 @@ func TestTheToolsNameWhatMarksARepeat(t *testing.T) {
 	clitest.Expect(t, "check kafka", 0, "!gone back")
 	clitest.Expect(t, clitest.RestorePayments+"--by json:id --dry-run", 0, "into payments: 1\n", "!lost")
 }
+
+// After a log has gone back, a rule without dead-letter= keeps repeats in Oncegate's own topic. Kafka has lost b.
+func TestALossIsRepairedFromOncegatesOwnTopic(t *testing.T) {
+	t.Parallel()
+	const own = "oncegate-skipped.payments"
+	broker := clitest.Broker(t, "payments", own)
+	clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS=payments json:id enforce")
+	direct, a, b := clitest.Producer(t, broker), clitest.Payment("a", "1", 5, 0), clitest.Payment("b", "2", 5, 0)
+	clitest.Produce(t, direct, "payments", a)
+	clitest.Produce(t, direct, own, clitest.LetterOf(a, 0, false), clitest.LetterOf(b, 1, false))
+	for _, want := range []string{"into payments: 1\n", "into payments: 0\n"} {
+		clitest.Expect(t, clitest.RestorePayments+"--by json:id --since 2h", 0, want)
+	}
+}
