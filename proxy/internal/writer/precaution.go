@@ -17,6 +17,8 @@ const (
 	precautionEndBytes = 64 << 20
 	// maxBrokenSearches is how many searches in a row may break off, before the log counts as unreadable.
 	maxBrokenSearches = 3
+	// A mark has no other protection. So its searches go on for about ten seconds.
+	maxBrokenMarkSearches = 25
 )
 
 // findBriefly is Reader.Find for a precaution.
@@ -38,13 +40,38 @@ func findBriefly(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (
 	return kafkalog.Found{}, err
 }
 
+// findMark is Reader.Find for a batch with a mark. The writer's last success may be long ago, and others may have written much
+// since. So a long search leaves out what is older than the batch.
+func findMark(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (kafkalog.Found, error) {
+	hasTimestamp := s.Likely.UnixMilli() >= 0
+	if !hasTimestamp {
+		s.From = max(0, s.From)
+	}
+	s.Reads = precautionReads
+	found, err := log.Find(ctx, s)
+	if !errors.Is(err, kafkalog.ErrTooMuch) || !hasTimestamp {
+		return found, err
+	}
+	recent, err := log.OffsetSince(ctx, s.Since.Add(-kafkalog.ClockSlack))
+	if err != nil {
+		return kafkalog.Found{}, err
+	}
+	s.From, s.Reads = max(s.From, recent), 0
+	return log.Find(ctx, s)
+}
+
 // skipsPrecaution reports whether a batch goes again after its search has failed, although another search might succeed.
 func (w *Writer) skipsPrecaution(err error) bool {
 	if !w.core.IsPrecaution() {
 		return false
 	}
-	if errors.Is(err, kafkalog.ErrNotCommitted) { // its client does not want to wait for the followers
-		oldest := &w.core.Parts()[0]
+	oldest, followersLag := &w.core.Parts()[0], errors.Is(err, kafkalog.ErrNotCommitted)
+	switch isMark := oldest.Stamp.IsMark(); {
+	case isMark && followersLag: // a wait is better than a duplicate, unless it may end in an error that nobody is told
+		return oldest.Acks0 && w.core.LacksReplicas()
+	case isMark:
+		return w.brokenSearches >= maxBrokenMarkSearches
+	case followersLag: // its client does not want to wait for the followers
 		return oldest.Acks0 || oldest.Acks != -1
 	}
 	return w.brokenSearches >= maxBrokenSearches
