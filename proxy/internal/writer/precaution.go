@@ -40,26 +40,6 @@ func findBriefly(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (
 	return kafkalog.Found{}, err
 }
 
-// findMark is Reader.Find for a batch with a mark. The writer's last success may be long ago, and others may have written much
-// since. So a long search leaves out what is older than the batch.
-func findMark(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (kafkalog.Found, error) {
-	hasTimestamp := s.Likely.UnixMilli() >= 0
-	if !hasTimestamp {
-		s.From = max(0, s.From)
-	}
-	s.Reads = precautionReads
-	found, err := log.Find(ctx, s)
-	if !errors.Is(err, kafkalog.ErrTooMuch) || !hasTimestamp {
-		return found, err
-	}
-	recent, err := log.OffsetSince(ctx, s.Since.Add(-kafkalog.ClockSlack))
-	if err != nil {
-		return kafkalog.Found{}, err
-	}
-	s.From, s.Reads = max(s.From, recent), 0
-	return log.Find(ctx, s)
-}
-
 // skipsPrecaution reports whether a batch goes again after its search has failed, although another search might succeed.
 func (w *Writer) skipsPrecaution(err error) bool {
 	if !w.core.IsPrecaution() {

@@ -26,11 +26,16 @@ import (
 type wanted struct {
 	core.Batch
 	search kafkalog.Search
+	// needsReplicas is set for a mark whose client has asked for acks=all. lacksReplicas is set if too few are in sync for that.
+	needsReplicas, lacksReplicas bool
 }
 
 // response returns the response for the batch, if found decides on it.
 func (b *wanted) response(found kafkalog.Found) (r response, ok bool) {
 	h, _ := wire.PeekBatch(found.Batch)
+	if b.lacksReplicas {
+		return refusal(wire.NotEnoughReplicasAfterAppend), true
+	}
 	if found.Batch != nil && (b.Origin == core.Claimed || b.Origin == core.Refill) {
 		return b.responseForSlot(&h, found.Before), true
 	}
@@ -49,11 +54,15 @@ func (b *wanted) response(found kafkalog.Found) (r response, ok bool) {
 // The part's owner knows what each response proves. before is how many of its records come before the slot.
 func (b *wanted) responseForSlot(filling *wire.BatchHeader, before int32) response {
 	if before > 0 || filling.LastOffsetDelta+1 != b.Records {
-		return response{Code: wire.OutOfOrderSequenceNumber, Offset: step.UnknownOffset, Rest: step.Failure(wire.OutOfOrderSequenceNumber)}
+		return refusal(wire.OutOfOrderSequenceNumber)
 	}
 	r := response{Offset: filling.BaseOffset, Rest: step.Failure(wire.None)}
 	r.Rest.LogAppendTime = filling.MaxTimestamp // it shows the filter that the slot was full
 	return r
+}
+
+func refusal(code int16) response {
+	return response{Code: code, Offset: step.UnknownOffset, Rest: step.Failure(code)}
 }
 
 // search looks for a writer's unsettled batches, in the background.
@@ -71,11 +80,12 @@ func (s *Set) search(w *Writer, l *link) {
 		if p.Origin == core.Refill {
 			made = time.UnixMilli(min(p.FirstTimestamp, made.UnixMilli()))
 		}
-		from := p.Near
+		from := max(p.Near, w.core.SearchFrom())
 		if isPrecaution && b.Origin == core.Fresh { // a copy that lies before an older batch does not count
 			from = w.lastOffset
 		}
-		all = append(all, wanted{b, kafkalog.Search{
+		needsReplicas := b.Stamp.IsMark() && p.Acks == -1 && !p.AcksRaised
+		all = append(all, wanted{Batch: b, needsReplicas: needsReplicas, search: kafkalog.Search{
 			ProducerID: b.Stamp.ProducerID, Epoch: b.Stamp.Epoch, BaseSequence: b.Stamp.First, Before: p.Before,
 			From: from, Since: made.Add(-s.cfg.GiveUp), Likely: made, Reach: resolver.Written,
 		}})
@@ -105,6 +115,7 @@ func find(ctx context.Context, log *kafkalog.Reader, all []wanted, isPrecaution 
 	switch {
 	case all[0].Stamp.IsMark():
 		found[0], err = findMark(ctx, log, all[0].search)
+		all[0].lacksReplicas = found[0].Batch != nil && all[0].needsReplicas && lacksReplicas(ctx, log)
 	case isPrecaution:
 		found[0], err = findBriefly(ctx, log, all[0].search)
 	default:

@@ -1,6 +1,9 @@
 package core
 
-import "github.com/oncegate/oncegate/dedup/emulate"
+import (
+	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/kafka/sequence"
+)
 
 // On a compacted topic, Kafka keeps an empty batch for each producer id, and some consumers can't read past those. So a part may
 // ask for a mark: a stamp without a producer id. A broker stores it, but does not check it. These rules replace that check:
@@ -40,6 +43,17 @@ func (w *Writer[T, R]) SearchPause() int64 {
 	return 0
 }
 
+// SearchFrom returns the offset below which a copy does not count for the needed search, or −1.
+//
+// An inherited batch is missing if Kafka's cleaner has removed it, and then goes again. The later ones must follow it even if
+// the log has them, or its old values would be the last.
+func (w *Writer[T, R]) SearchFrom() int64 {
+	if b := &w.batches[0]; b.Origin == Inherited && b.Stamp.sameEpoch(w.lastMark) && b.Stamp.IsMark() && sequence.After(b.Stamp.First, w.lastMark.First) {
+		return w.lastMarkAt
+	}
+	return -1
+}
+
 // lateAttempt says whether an attempt for a batch with a mark may still reach the log.
 type lateAttempt uint8
 
@@ -58,12 +72,6 @@ func (w *Writer[T, R]) missMark(why Searched) (isFinal bool) {
 	}
 	if b.lateAttempt != noLateAttempt {
 		b.lateAttempt, w.waitedFor = noLateAttempt, b.Stamp
-	}
-	// Its first writer has sent no later batch before this one was stored. If the log has one all the same, Kafka's cleaner has
-	// removed this one. The later ones must then follow it, or its old values would be the last.
-	waiting := w.Waiting()
-	for i := 0; i < len(waiting) && waiting[i].Origin == Inherited && waiting[i].Stamp.sameEpoch(b.Stamp); i++ {
-		waiting[i].followsMissing = true
 	}
 	return true
 }
