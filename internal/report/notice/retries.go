@@ -44,7 +44,7 @@ var (
 	// consumer's fault.
 	CompactedIsStamped = aboutRetries.declare(Kind{
 		Text:   "Oncegate adds producer ids on a compacted topic; after Kafka has cleaned it, consumers can stop if they use " + FailingConsumers,
-		Remedy: "if the topic has such a consumer, enforce no rule on it, and " + LetItRead + " (" + ConsumersPage + ")",
+		Remedy: "if the topic has such a consumer, enforce no rule on it; then give Oncegate READ on it, or name it in STAMP_EXCEPT (" + ConsumersPage + ")",
 		Level:  Info,
 		Ends:   Restart,
 		Logged: AsInfo,

@@ -281,9 +281,10 @@ func (w *world) actions() (all []model.Action) {
 		}
 		w.kill()
 	})
-	add(w.kills > 0 && w.marked != 0 && len(w.w.Parts()) > 0 && w.outcomes[0] == Stored, true, "Oncegate is killed before any success is written", w.killEarly)
-	// Batches of different epochs may be those of different connections, which have no order.
-	add(w.cleanings > 0 && len(w.log) > 1 && w.epoch == 0, true, "the cleaner removes the first batch", func() {
+	// In the journal, batches of different epochs may be those of different connections, which have no order.
+	hasOneEpoch := w.marked != 0 && w.epoch == 0
+	add(w.kills > 0 && hasOneEpoch && len(w.w.Parts()) > 0 && w.outcomes[0] == Stored, true, "Oncegate is killed before any success is written", w.killEarly)
+	add(w.cleanings > 0 && len(w.log) > 1, true, "the cleaner removes the first batch", func() {
 		w.cleanings--
 		w.log[0].isCleaned, w.mayDouble = true, true
 	})
