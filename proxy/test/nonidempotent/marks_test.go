@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/tap"
@@ -47,8 +48,7 @@ func keyed(acks int16, values string) *kmsg.ProduceRequest {
 
 func TestWhichTopicsGetProducerIDs(t *testing.T) {
 	t.Parallel()
-	const ask, read = kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationRead
-	all := []kmsg.ACLOperation{ask, read}
+	all := []kmsg.ACLOperation{kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationRead}
 	for name, c := range map[string]struct {
 		policy   string
 		may      []kmsg.ACLOperation
@@ -175,27 +175,33 @@ func TestBrokerDoesNotCheckMarks(t *testing.T) {
 func TestMarkedBatchArrivesLate(t *testing.T) {
 	t.Parallel()
 	broker := compacted(t, NewBroker(t))
-	var isCut, hasSearched atomic.Bool
+	var isCut atomic.Bool
 	late := make(chan *kmsg.ProduceRequest, 1)
-	direct := (&Rig{Broker: broker}).Direct(t)
 	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-		switch {
-		case x.Key == kmsg.Produce && !isCut.Swap(true):
-			_, req, _ := wire.DecodeRequest(slices.Clone(x.Request))
-			late <- req.(*kmsg.ProduceRequest)
-			x.Cut()
-		case x.Key == kmsg.Fetch && !hasSearched.Swap(true):
-			answer := x.Forward()
-			direct.Produce(<-late)
-			x.Answer(answer)
-		default:
+		if x.Key != kmsg.Produce || isCut.Swap(true) {
 			x.Pass()
+			return
 		}
+		_, req, _ := wire.DecodeRequest(slices.Clone(x.Request))
+		late <- req.(*kmsg.ProduceRequest)
+		x.Cut()
 	}))
+	var searches atomic.Int32
+	hasArrived := make(chan struct{})
+	broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		if searches.Add(1) > 1 {
+			fake.Hold(broker, hasArrived)
+		}
+		return nil, nil, false
+	})
 	r := NewRigBefore(t, broker, []string{addr}, Patient)
-	Expect(t, "answer", r.DialAs(t, r.Addr().String(), "shop").Produce(keyed(1, "a")), []Answer{{0, 0, 0}})
+	client := r.DialAs(t, r.Addr().String(), "shop")
+	id := client.Send(keyed(1, "a"))
+	Eventually(t, "the log is searched again", func() bool { return searches.Load() > 1 })
+	r.Direct(t).Produce(<-late)
+	close(hasArrived)
+	Expect(t, "answer", AnswersOf(client.Receive(keyed(1, "a"), id)), []Answer{{0, 0, 0}})
 	Expect(t, "log", r.Direct(t).Values(), "a")
-	Expect(t, "has searched", hasSearched.Load(), true)
 }
 
 // The leader has the batch, and the followers don't. A search can't see it yet, so it must not go again, whatever its acks.
@@ -225,26 +231,24 @@ func TestMarkedBatchAboveTheHighWatermark(t *testing.T) {
 func TestFoundMarkNeedsItsReplicas(t *testing.T) {
 	t.Parallel()
 	broker := compacted(t, NewBroker(t))
-	var lacks, isCut atomic.Bool
-	lacks.Store(true)
-	addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-		answer := x.Forward()
-		if x.Key == kmsg.Produce && !isCut.Swap(true) {
-			x.Cut()
-		}
-		if x.Key == kmsg.Metadata && answer != nil && lacks.Load() {
-			h, _ := wire.ParseRequestHeader(x.Request)
-			resp, _ := wire.DecodeResponse(h.Key, h.Version, answer)
-			for _, topic := range resp.(*kmsg.MetadataResponse).Topics {
-				topic.Partitions[0].Replicas = append(topic.Partitions[0].Replicas, 9)
-			}
-			answer = wire.AppendResponse(nil, h.CorrelationID, resp)
-		}
-		x.Answer(answer)
-	}))
-	r := NewRigBefore(t, broker, []string{addr}, Patient)
+	cut := NewCutter(t, broker.ListenAddrs()[0])
+	r := NewRigBefore(t, broker, []string{cut.Addr}, Patient)
 	r.BrokerAddr = r.Addr().String()
 	setTopic(r.Direct(t), "min.insync.replicas", "2")
+	meta := r.Direct(t).Ask(upstream.AboutTopics(ask.WithTopicIDs, []string{Topic})).(*kmsg.MetadataResponse)
+	for i := range meta.Topics[0].Partitions {
+		p := &meta.Topics[0].Partitions[i]
+		p.Replicas = append(p.Replicas, 9)
+	}
+	var lacks atomic.Bool
+	lacks.Store(true)
+	broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		resp := *meta
+		resp.Version = req.GetVersion()
+		return &resp, nil, lacks.Load() && !req.(*kmsg.MetadataRequest).IncludeTopicAuthorizedOperations
+	})
+	cut.NextAnswers(1)
 	client := r.Dial(t)
 	Expect(t, "the first answer", client.Produce(keyed(-1, "a"))[0].Code, InDoubt)
 	lacks.Store(false)
