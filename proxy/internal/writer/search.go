@@ -84,7 +84,7 @@ func (s *Set) search(w *Writer, l *link) {
 		if isPrecaution && b.Origin == core.Fresh { // a copy that lies before an older batch does not count
 			from = w.lastOffset
 		}
-		needsReplicas := b.Stamp.IsMark() && p.Acks == -1 && !p.AcksRaised
+		needsReplicas := b.Stamp.IsMark() && p.Acks == -1 && !p.AcksRaised && !p.MayLower
 		all = append(all, wanted{Batch: b, needsReplicas: needsReplicas, search: kafkalog.Search{
 			ProducerID: b.Stamp.ProducerID, Epoch: b.Stamp.Epoch, BaseSequence: b.Stamp.First, Before: p.Before,
 			From: from, Since: made.Add(-s.cfg.GiveUp), Likely: made, Reach: resolver.Written,

@@ -48,6 +48,7 @@ var (
 	switching   = small{parts: 4, faults: 2, restarts: 1, marked: 0b00110}
 	marksRuled  = small{parts: 4, faults: 2, marked: 0b11001, ruled: 0b00110}
 	marksRefuse = small{parts: 4, faults: 2, invalid: 2, marked: 0b11111}
+	marksRaised = small{parts: 4, faults: 3, acks: "rrarr", marked: 0b11111}
 	marksAcks0  = small{parts: 4, faults: 3, acks: "00a0a", marked: 0b11111}
 	wide        = small{parts: 7, restarts: 1}
 )
@@ -69,7 +70,8 @@ func TestModelCheck_Slow(t *testing.T) {
 		"a backfill": backfill, "a backfill under a rule": ruledOld,
 		"marks": marks, "marks and a kill": marksKilled, "marks that arrive very late": marksLate, "marks and the cleaner": cleaned,
 		"marks for a while": switching, "marks and a rule": marksRuled, "marks and an invalid part": marksRefuse, "marks and acks=0": marksAcks0,
-		"Redpanda": redpanda, "Redpanda and a client's own login": unfenced,
+		"marks and raised acks": marksRaised,
+		"Redpanda":              redpanda, "Redpanda and a client's own login": unfenced,
 	}
 	for name, s := range worlds {
 		if *full {
