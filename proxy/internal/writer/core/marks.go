@@ -2,6 +2,7 @@ package core
 
 import (
 	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/kafka/produceerr"
 	"github.com/oncegate/oncegate/internal/kafka/sequence"
 )
 
@@ -33,6 +34,13 @@ func (w *Writer[T, R]) canStamp(p *Part[T]) bool { return w.usable && p.NeedsMar
 // the partition may have led it until just after the append.
 func (b *batch[R]) mayBeMarkedInLog() bool {
 	return b.Stamp.IsMark() && !b.isBare() && (b.inDoubt || b.hasMetNoTopic())
+}
+
+// isMarkAtLeader reports whether a leader has appended a batch with a mark, and then waited in vain for its followers. Kafka's error
+// has the offset then. That is all that acks=1 asks for, while a search would have to wait for the followers. An offset of 0
+// proves nothing, since a service may leave the field unset.
+func (b *batch[R]) isMarkAtLeader() bool {
+	return b.Stamp.IsMark() && b.Origin == Fresh && b.response.Offset > 0 && b.meaning().Outcome == produceerr.Unknown
 }
 
 // SearchPause returns how long the caller must wait before it begins the needed search.
