@@ -33,7 +33,7 @@ func (j *Job) Seal() (isSealed bool) {
 func (s *Set) failAs(w *Writer, a wire.PartitionResponse, isOwn bool) {
 	if isOwn {
 		for _, p := range w.core.Parts() {
-			p.Of.IsOwnError = true
+			p.Part.IsOwnError = true
 		}
 	}
 	s.fail(w, a)

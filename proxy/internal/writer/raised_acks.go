@@ -22,7 +22,7 @@ func (s *Set) noticeSlowReplica(w *Writer, code int16, now int64) {
 	if !isSlow && code != wire.RequestTimedOut || len(w.core.Parts()) == 0 {
 		return
 	}
-	oldest := w.core.Parts()[0].Of
+	oldest := w.core.Parts()[0].Part
 	if !oldest.AcksRaised || oldest.Request == nil || oldest.usesAcks0() {
 		return
 	}

@@ -47,8 +47,8 @@ func join(parts []core.Part[*Part]) (joined []byte, room *frame.Chunk, fewer int
 	defer r.release()
 	size := 0
 	for i := range parts {
-		r.batches = append(r.batches, parts[i].Of.Batch)
-		size += len(parts[i].Of.Batch)
+		r.batches = append(r.batches, parts[i].Part.Batch)
+		size += len(parts[i].Part.Batch)
 	}
 	room = frame.NewChunk(size + size/8)
 	if parts[0].Origin == core.Inherited {

@@ -75,7 +75,7 @@ func (s *Set) search(w *Writer, l *link) {
 	var all []wanted
 	for _, b := range w.core.Unsettled() {
 		at := slices.IndexFunc(w.core.Parts(), func(p core.Part[*Part]) bool { return p.Stamp == b.Stamp })
-		p := w.core.Parts()[at].Of
+		p := w.core.Parts()[at].Part
 		made := time.UnixMilli(min(p.header.BaseTimestamp, time.Now().UnixMilli()))
 		if p.Origin == core.Refill {
 			made = time.UnixMilli(min(p.FirstTimestamp, made.UnixMilli()))

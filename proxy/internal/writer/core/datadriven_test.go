@@ -55,7 +55,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		d.w.Retries, d.w.TrustsOffsets = !td.HasArg("no-retries"), td.HasArg("no-retries")
 	case "part", "inherit":
 		for i, name := range strings.Fields(td.Input) {
-			p := Part[string]{Of: name, Records: int32(number("records", 1)), Bytes: number("bytes", 100), Remembered: remembered}
+			p := Part[string]{Part: name, Records: int32(number("records", 1)), Bytes: number("bytes", 100), Remembered: remembered}
 			p.Acks = int16(number("acks", -1))
 			if strings.HasSuffix(name, "z") {
 				p.Codec = 2
@@ -95,7 +95,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 			d.out = append(d.out, "find the leader")
 		}
 	case "put":
-		d.w.Put(Part[string]{Of: "slot", Acks: -1, Acks0: number("acks", -1) == 0, Records: 1, Remembered: remembered, Stamp: Stamp{9, 0, int32(number("seq", 0))}})
+		d.w.Put(Part[string]{Part: "slot", Acks: -1, Acks0: number("acks", -1) == 0, Records: 1, Remembered: remembered, Stamp: Stamp{9, 0, int32(number("seq", 0))}})
 	case "release":
 		outcomeOf := make(map[string]Outcome)
 		for key, o := range map[string]Outcome{"stored": Stored, "refused": NotStored, "passed": Unstamped} {
@@ -104,7 +104,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 				outcomeOf[name] = o
 			}
 		}
-		d.w.Release(func(p *Part[string]) Outcome { return outcomeOf[p.Of] }, number("limit", 0), d.now)
+		d.w.EndFilter(func(p *Part[string]) Outcome { return outcomeOf[p.Part] }, number("limit", 0), d.now)
 		if td.HasArg("fail") {
 			d.w.Fail(response{Code: 7})
 		}
@@ -126,7 +126,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	case "fail":
 		if td.HasArg("reserve") {
 			for _, p := range d.w.Reserve() {
-				d.out = append(d.out, fmt.Sprintf("%s gets sequence number %d", p.Of, p.Stamp.First))
+				d.out = append(d.out, fmt.Sprintf("%s gets sequence number %d", p.Part, p.Stamp.First))
 			}
 		}
 		d.w.Fail(response{Code: 7})
@@ -155,7 +155,7 @@ func (d *dialogue) failsAfterLookup(t *testing.T, td *datadriven.TestData, leade
 
 func (d *dialogue) goOn() {
 	for _, a := range d.w.Answers() {
-		line := a.Of + " " + outcomes[a.Outcome]
+		line := a.Part + " " + outcomes[a.Outcome]
 		if a.Filtered {
 			line += " by the filter"
 		} else if a.Outcome == Stored {
@@ -179,10 +179,10 @@ func (d *dialogue) goOn() {
 		}
 		d.out = append(d.out, line)
 	case Filter:
-		parts, notBefore := d.w.Hold(d.now)
+		parts, notBefore := d.w.BeginFilter(d.now)
 		line := "the filter takes"
 		for _, p := range parts {
-			line += " " + p.Of
+			line += " " + p.Part
 		}
 		if parts == nil {
 			line = fmt.Sprintf("wait %d ms", (notBefore-d.now)/millisecond)
@@ -210,7 +210,7 @@ func (d *dialogue) goOn() {
 		}
 		line := fmt.Sprintf("#%d send", d.w.Send(plan, d.now))
 		for _, p := range plan.Parts {
-			line += " " + p.Of
+			line += " " + p.Part
 		}
 		s := plan.Parts[0].Stamp
 		if plan.Bare {

@@ -32,16 +32,16 @@ func (w *world) filterActions() (all []model.Action) {
 	add(w.w.Need() == Filter, "the filter takes parts", w.hold)
 	add(f.held != "" && !f.hasPut, "the filter writes", func() {
 		f.hasPut = true
-		w.w.Put(Part[int]{Of: ownBatch, Acks: -1, Records: int32(len(f.held)), Bytes: 100 * len(f.held), Stamp: f.slot, Remembered: w.remembered()})
+		w.w.Put(Part[int]{Part: ownBatch, Acks: -1, Records: int32(len(f.held)), Bytes: 100 * len(f.held), Stamp: f.slot, Remembered: w.remembered()})
 	})
 	add(f.result.Outcome != 0, "the filter ends", w.release)
 	return all
 }
 
 func (w *world) hold() {
-	parts, _ := w.w.Hold(0)
+	parts, _ := w.w.BeginFilter(0)
 	for _, p := range parts {
-		w.filter.held += string(rune(p.Of))
+		w.filter.held += string(rune(p.Part))
 	}
 }
 
@@ -71,7 +71,7 @@ func (w *world) release() {
 	case w.bug != slotUsedAgain:
 		w.filter.slot = Stamp{ProducerID: f.slot.ProducerID + 1}
 	}
-	w.w.Release(func(p *Part[int]) Outcome { return outcomes[p.Of] }, limit, 0)
+	w.w.EndFilter(func(p *Part[int]) Outcome { return outcomes[p.Part] }, limit, 0)
 	if f.result.Outcome == Stored || r.Code == codeInvalid {
 		return
 	}

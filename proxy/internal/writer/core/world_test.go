@@ -198,7 +198,7 @@ func (w *world) key() string {
 			flags(s.lackedReplicas, s.gotFinal)
 		}
 	}
-	put(c.held, int(w.filter.result.Outcome), int(w.filter.result.Response.Code), len(w.filter.result.Response.Invalid))
+	put(c.inFilter, int(w.filter.result.Outcome), int(w.filter.result.Response.Code), len(w.filter.result.Response.Invalid))
 	stamp(w.filter.slot)
 	stamp(c.next)
 	stamp(c.trusted)
@@ -207,7 +207,7 @@ func (w *world) key() string {
 		put(int(o))
 	}
 	for _, p := range c.Parts() {
-		put(p.Of, int(p.Origin), p.MaxParts)
+		put(p.Part, int(p.Origin), p.MaxParts)
 	}
 	for _, b := range c.batches {
 		stamp(b.Stamp)
@@ -277,7 +277,7 @@ func (w *world) actions() (all []model.Action) {
 	add(w.kills > 0 && len(w.w.Parts()) > 0, true, "Oncegate is killed", w.kill)
 	add(w.kills > 0 && len(w.w.batches) > 1, true, "Oncegate is killed, and the journal lacks the last batch", func() {
 		for _, p := range w.w.Parts()[w.w.stamped-w.w.batches[len(w.w.batches)-1].Parts:] {
-			w.notes[p.Of] = note{}
+			w.notes[p.Part] = note{}
 		}
 		w.kill()
 	})
@@ -313,7 +313,7 @@ func (w *world) remembered() int64 {
 }
 
 func (w *world) add() {
-	p := Part[int]{Of: w.added, Records: 1, Bytes: 100, Remembered: w.remembered(), Acks: -1, Acks0: w.asked(w.added) == 0}
+	p := Part[int]{Part: w.added, Records: 1, Bytes: 100, Remembered: w.remembered(), Acks: -1, Acks0: w.asked(w.added) == 0}
 	if w.added+1 == w.invalid && w.invalidCode == codeFormat {
 		p.Codec = 2
 	}
@@ -359,20 +359,20 @@ func (w *world) send() {
 		x.stamp = noStamp
 	}
 	w.staysLow = w.bug == acksStayLow && (w.staysLow || plan.Acks != plan.Parts[0].Acks)
-	if w.staysLow || w.bug == acksJoined && w.asked(plan.Parts[0].Of) == 1 {
+	if w.staysLow || w.bug == acksJoined && w.asked(plan.Parts[0].Part) == 1 {
 		x.acks = 1
 	}
 	for _, p := range plan.Parts {
-		if p.Of == ownBatch {
+		if p.Part == ownBatch {
 			x.parts = w.filter.held
 			continue
 		}
-		x.parts += string(rune(p.Of))
-		w.seen[p.Of].acks = x.acks
-		if w.asked(p.Of) == 0 && x.acks == 1 && !w.seen[p.Of].lackedReplicas && !plan.Bare {
-			w.found = fmt.Sprint("acks=1 without need for part ", p.Of)
+		x.parts += string(rune(p.Part))
+		w.seen[p.Part].acks = x.acks
+		if w.asked(p.Part) == 0 && x.acks == 1 && !w.seen[p.Part].lackedReplicas && !plan.Bare {
+			w.found = fmt.Sprint("acks=1 without need for part ", p.Part)
 		}
-		w.notes[p.Of] = note{p.Stamp, p.Before, true}
+		w.notes[p.Part] = note{p.Stamp, p.Before, true}
 	}
 	w.requests = append(w.requests, x)
 }
@@ -489,7 +489,7 @@ func (w *world) respond() {
 		}
 		if b := w.w.batches[at]; w.w.batches[0].progress == failed && at == len(w.w.batches)-1 && first+b.Parts == len(w.w.Parts()) {
 			for _, p := range w.w.Parts()[first:] {
-				w.outcomes[p.Of] = Stored
+				w.outcomes[p.Part] = Stored
 			}
 			w.w.parts.items, w.w.stamped, w.w.batches = w.w.parts.items[:w.w.parts.head+first], first, w.w.batches[:at]
 			w.w.settle()
@@ -569,7 +569,7 @@ func (w *world) killEarly() {
 				continue
 			}
 			w.outcomes[part] = Undecided
-			p := Part[int]{Of: int(part), Origin: Inherited, Acks: -1, Records: 1, Stamp: x.stamp, Before: int32(i), Remembered: w.remembered()}
+			p := Part[int]{Part: int(part), Origin: Inherited, Acks: -1, Records: 1, Stamp: x.stamp, Before: int32(i), Remembered: w.remembered()}
 			p.Stamp.First += p.Before
 			w.w.parts.pushFront(p)
 		}
@@ -585,11 +585,11 @@ func (w *world) kill() {
 	w.w = writer{Retries: !w.ownLogin, TrustsOffsets: w.w.TrustsOffsets}
 	w.nextID++
 	for _, p := range old {
-		if n := w.notes[p.Of]; n.exists {
-			w.w.Add(Part[int]{Of: p.Of, Origin: Inherited, Acks: -1, Records: 1, Stamp: n.stamp, Before: n.before, Remembered: w.remembered()})
+		if n := w.notes[p.Part]; n.exists {
+			w.w.Add(Part[int]{Part: p.Part, Origin: Inherited, Acks: -1, Records: 1, Stamp: n.stamp, Before: n.before, Remembered: w.remembered()})
 			last = n.stamp
 		} else {
-			w.outcomes[p.Of] = InDoubt
+			w.outcomes[p.Part] = InDoubt
 		}
 	}
 	if w.bug == recoveredGoesOn && last.ProducerID != 0 {
@@ -602,35 +602,35 @@ func (w *world) kill() {
 func (w *world) collect() {
 	log := w.records()
 	for _, a := range w.w.Answers() {
-		if a.Of == ownBatch {
+		if a.Part == ownBatch {
 			w.filter.result = a
 			continue
 		}
-		w.notes[a.Of] = note{}
+		w.notes[a.Part] = note{}
 		if a.Outcome == Unstamped {
 			continue
 		}
-		if w.outcomes[a.Of] != 0 {
-			w.found = fmt.Sprint("two answers for part ", a.Of)
+		if w.outcomes[a.Part] != 0 {
+			w.found = fmt.Sprint("two answers for part ", a.Part)
 		}
-		w.outcomes[a.Of] = a.Outcome
+		w.outcomes[a.Part] = a.Outcome
 		at := int(a.Response.Offset) + int(a.Before)
 		switch {
-		case a.Outcome == Stored && !slices.Contains(log, a.Of):
-			w.found = fmt.Sprint("lost: a success, but no record, for part ", a.Of)
-		case a.Outcome == Stored && !a.Filtered && a.Response.Offset >= 0 && (at >= len(log) || log[at] != a.Of):
-			w.found = fmt.Sprint("a wrong offset for part ", a.Of)
-		case a.Outcome == Stored && !a.Filtered && w.asked(a.Of) == -1 && w.seen[a.Of].acks != -1:
-			w.found = fmt.Sprint("a success without the replicas for part ", a.Of)
-		case a.Outcome == Stored && w.isRaised(a.Of) && w.seen[a.Of].acks != -1 && !a.Lowered:
-			w.found = fmt.Sprint("only the leader may have it, and nobody is told: part ", a.Of)
+		case a.Outcome == Stored && !slices.Contains(log, a.Part):
+			w.found = fmt.Sprint("lost: a success, but no record, for part ", a.Part)
+		case a.Outcome == Stored && !a.Filtered && a.Response.Offset >= 0 && (at >= len(log) || log[at] != a.Part):
+			w.found = fmt.Sprint("a wrong offset for part ", a.Part)
+		case a.Outcome == Stored && !a.Filtered && w.asked(a.Part) == -1 && w.seen[a.Part].acks != -1:
+			w.found = fmt.Sprint("a success without the replicas for part ", a.Part)
+		case a.Outcome == Stored && w.isRaised(a.Part) && w.seen[a.Part].acks != -1 && !a.Lowered:
+			w.found = fmt.Sprint("only the leader may have it, and nobody is told: part ", a.Part)
 		case a.Outcome == Stored, a.Filtered:
-		case a.Response.Code == codeTooFew && w.asked(a.Of) == 0:
-			w.found = fmt.Sprint("lost for lack of replicas: part ", a.Of)
-		case isFinal(a.Response.Code) && !w.seen[a.Of].gotFinal:
-			w.found = fmt.Sprint("another batch's final error for part ", a.Of)
-		case a.Response.Code == cmp.Or(w.invalidCode, codeInvalid) && a.Of+1 != w.invalid && w.nextID == 1:
-			w.found = fmt.Sprint("another part's error for part ", a.Of)
+		case a.Response.Code == codeTooFew && w.asked(a.Part) == 0:
+			w.found = fmt.Sprint("lost for lack of replicas: part ", a.Part)
+		case isFinal(a.Response.Code) && !w.seen[a.Part].gotFinal:
+			w.found = fmt.Sprint("another batch's final error for part ", a.Part)
+		case a.Response.Code == cmp.Or(w.invalidCode, codeInvalid) && a.Part+1 != w.invalid && w.nextID == 1:
+			w.found = fmt.Sprint("another part's error for part ", a.Part)
 		}
 	}
 }
