@@ -20,7 +20,7 @@ func findMark(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (kaf
 	if !hasTimestamp {
 		s.From = max(0, s.From)
 	}
-	s.Reads = precautionReads
+	s.Reads = briefSearchReads
 	found, err := log.Find(ctx, s)
 	if !errors.Is(err, kafkalog.ErrTooMuch) || !hasTimestamp {
 		return found, err

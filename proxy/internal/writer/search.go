@@ -71,7 +71,7 @@ func (s *Set) search(w *Writer, l *link) {
 		return
 	}
 	w.isSearching, w.searchedAt, w.sentOn = true, s.cfg.Clock.Now(), l
-	isPrecaution, pause := w.core.IsPrecaution(), time.Duration(w.core.SearchPause())
+	isBeforeResend, pause := w.core.IsSearchBeforeResend(), time.Duration(w.core.SearchPause())
 	var all []wanted
 	for _, b := range w.core.Unsettled() {
 		at := slices.IndexFunc(w.core.Parts(), func(p core.Part[*Part]) bool { return p.Stamp == b.Stamp })
@@ -81,7 +81,7 @@ func (s *Set) search(w *Writer, l *link) {
 			made = time.UnixMilli(min(p.FirstTimestamp, made.UnixMilli()))
 		}
 		from := max(p.Near, w.core.SearchFrom())
-		if isPrecaution && b.Origin == core.Fresh { // a copy that lies before an older batch does not count
+		if isBeforeResend && b.Origin == core.Fresh { // a copy that lies before an older batch does not count
 			from = w.lastOffset
 		}
 		needsReplicas := b.Stamp.IsMark() && p.Acks == -1 && !p.AcksRaised && !p.MayLower
@@ -98,10 +98,10 @@ func (s *Set) search(w *Writer, l *link) {
 			}
 		}
 		conn := kafkalog.ClientConn{Ask: l.roundTrip}
-		found, err := find(s.ctx, conn.Reader(w.Name, w.Index), all, isPrecaution)
+		found, err := find(s.ctx, conn.Reader(w.Name, w.Index), all, isBeforeResend)
 		s.change(func() {
 			w.isSearching = false
-			if w.core.IsPrecaution() == isPrecaution {
+			if w.core.IsSearchBeforeResend() == isBeforeResend {
 				s.searched(w, all, found, err)
 			}
 			s.markReady(w)
@@ -110,13 +110,13 @@ func (s *Set) search(w *Writer, l *link) {
 }
 
 // find searches for the first batch. The others mostly follow it, so one more read finds them.
-func find(ctx context.Context, log *kafkalog.Reader, all []wanted, isPrecaution bool) (found []kafkalog.Found, err error) {
+func find(ctx context.Context, log *kafkalog.Reader, all []wanted, isBeforeResend bool) (found []kafkalog.Found, err error) {
 	found = make([]kafkalog.Found, len(all))
 	switch {
 	case all[0].Stamp.IsMark():
 		found[0], err = findMark(ctx, log, all[0].search)
 		all[0].lacksReplicas = found[0].Batch != nil && all[0].needsReplicas && lacksReplicas(ctx, log)
-	case isPrecaution:
+	case isBeforeResend:
 		found[0], err = findBriefly(ctx, log, all[0].search)
 	default:
 		found[0], err = log.Find(ctx, all[0].search)
@@ -148,7 +148,7 @@ func (s *Set) searched(w *Writer, all []wanted, found []kafkalog.Found, err erro
 		}
 	case hasMoved(err):
 		s.seek(w, step.Failure(wire.NotLeaderOrFollower), false, s.cfg.Clock.Now())
-	case kafkalog.IsFinal(err), errors.Is(err, kafkalog.ErrTooMuch), w.skipsPrecaution(err):
+	case kafkalog.IsFinal(err), errors.Is(err, kafkalog.ErrTooMuch), w.resendsWithoutSearch(err):
 		s.client.Log().Debug("can't search the log", zap.Error(err))
 		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !s.client.SASLPassthrough.Load() { // marks are of no use now
 			s.client.Topics.NoteReadable(w.Topic, false)

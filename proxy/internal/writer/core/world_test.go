@@ -532,7 +532,7 @@ func (w *world) restart() {
 
 func (w *world) search() {
 	all := w.w.Unsettled()
-	if w.bug == resentBlindly && w.w.IsPrecaution() {
+	if w.bug == resentBlindly && w.w.IsSearchBeforeResend() {
 		w.w.NotFound(all[0].Stamp, Absent)
 		return
 	}

@@ -12,26 +12,26 @@ import (
 // are old or missing, so they say little about where it lies, and the log may be long.
 
 const (
-	// A precaution reads so many MiB from where the batch can begin. Then it reads backwards from the log's end.
-	precautionReads    = 16
-	precautionEndBytes = 64 << 20
+	// Such a search reads so many MiB from where the batch can begin. Then it reads backwards from the log's end.
+	briefSearchReads    = 16
+	briefSearchEndBytes = 64 << 20
 	// maxBrokenSearches is how many searches in a row may break off, before the log counts as unreadable.
 	maxBrokenSearches = 3
 	// A mark has no other protection. So its searches go on for about ten seconds.
 	maxBrokenMarkSearches = 25
 )
 
-// findBriefly is Reader.Find for a precaution.
+// findBriefly is Reader.Find for a search before a resend.
 func findBriefly(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (kafkalog.Found, error) {
 	if s.Likely.UnixMilli() < 0 { // no timestamp leads to the batch
 		s.From = max(0, s.From)
 	}
-	s.Reads = precautionReads
+	s.Reads = briefSearchReads
 	found, err := log.Find(ctx, s)
 	if !errors.Is(err, kafkalog.ErrTooMuch) {
 		return found, err
 	}
-	last, err := log.LastBatches(ctx, s.ProducerID, time.Time{}, precautionEndBytes)
+	last, err := log.LastBatches(ctx, s.ProducerID, time.Time{}, briefSearchEndBytes)
 	for _, batch := range last {
 		if found := s.In(batch); found.Batch != nil {
 			return found, nil
@@ -40,9 +40,9 @@ func findBriefly(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (
 	return kafkalog.Found{}, err
 }
 
-// skipsPrecaution reports whether a batch goes again after its search has failed, although another search might succeed.
-func (w *Writer) skipsPrecaution(err error) bool {
-	if !w.core.IsPrecaution() {
+// resendsWithoutSearch reports whether a batch goes again after its search has failed, although another search might succeed.
+func (w *Writer) resendsWithoutSearch(err error) bool {
+	if !w.core.IsSearchBeforeResend() {
 		return false
 	}
 	oldest, followersLag := &w.core.Parts()[0], errors.Is(err, kafkalog.ErrNotCommitted)
