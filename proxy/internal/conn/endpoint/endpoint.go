@@ -23,8 +23,8 @@ import (
 // Endpoint is where a listener's connections lead: to one broker, or to any of the bootstrap
 // addresses.
 type Endpoint struct {
-	Node  int32 // −1 for the bootstrap addresses
-	Spare int   // the port, if the listener is a spare one
+	Node      int32 // −1 for the bootstrap addresses
+	SparePort int   // the listener's port if IsSpare, or else 0
 	// Pinned is set if a redirected client has connected to a bootstrap address. It holds the IP address
 	// and port that the client chose.
 	Pinned                netip.AddrPort
@@ -42,6 +42,10 @@ type Endpoint struct {
 	first      atomic.Uint32 // index of the bootstrap address that worked last
 	isSlow     atomic.Bool   // the last new connection has taken long; see standby.go
 }
+
+// IsSpare reports whether the listener is a spare one. Such a listener has a port from the brokers' range, but leads to the
+// bootstrap addresses, since no broker is known yet; see listen/spare.go.
+func (e *Endpoint) IsSpare() bool { return e.SparePort != 0 }
 
 // Versions holds the versions of each request that a broker accepts.
 type Versions struct {

@@ -50,7 +50,7 @@ func (l *Listeners) openSpares() {
 			until = now.Add(allSparesFor)
 		}
 		e := endpoint.New(l.cfg.Kafka, -1, "")
-		e.Spare = port
+		e.SparePort = port
 		l.open(port, e, until) // if a broker needs a port that is in use, bind reports it
 	}
 	l.sweep(now)
@@ -59,7 +59,7 @@ func (l *Listeners) openSpares() {
 // closeSpares closes the spare listeners. The caller holds mu.
 func (l *Listeners) closeSpares() {
 	for port, d := range l.openPorts {
-		if d.target.Load().Spare != 0 {
+		if d.target.Load().IsSpare() {
 			l.closePort(port)
 		}
 	}
@@ -69,6 +69,6 @@ func (l *Listeners) closeSpares() {
 func (l *Listeners) HasClosed(spare *endpoint.Endpoint) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	d := l.openPorts[spare.Spare]
+	d := l.openPorts[spare.SparePort]
 	return d == nil || d.target.Load() != spare
 }

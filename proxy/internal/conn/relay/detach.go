@@ -56,7 +56,7 @@ func (u *uplink) handOver() (isDetached bool) {
 func (u *uplink) askElsewhere(p *pending) {
 	s, request := u.s, bytes.Clone(p.Sent[frame.LengthPrefix:])
 	key, version, isInternal := p.key, p.Version, p.isInternal()
-	u.elsewhere++
+	u.atOtherBrokers++
 	go func() {
 		response, err := s.askAnyBroker(request)
 		if err == nil && !isInternal {
@@ -68,7 +68,7 @@ func (u *uplink) askElsewhere(p *pending) {
 			return
 		}
 		s.mu.Lock()
-		u.elsewhere--
+		u.atOtherBrokers--
 		if s.client.Ctx.Err() == nil { // otherwise p is gone
 			p.Response, p.IsAnswered = response, true
 			if isInternal {
@@ -107,10 +107,11 @@ func (s *Session) askAnyBroker(request []byte) ([]byte, error) {
 	}
 }
 
-// awaitTurn is called before a request other than Produce is forwarded. Its response must wait in memory until the writer
-// has answered the earlier requests. So only one such request at a time goes ahead, and only if its response can't be a
-// stream of records. The others wait for the writer, as they would at a broker.
-func (r *requestReader) awaitTurn(key int16) error {
+// awaitEarlierWrites delays a request other than Produce until the writer has answered the earlier requests, as a broker would.
+// Responses keep the order of the requests, so an early response would have to wait in memory.
+//
+// One request at a time may go ahead, if any broker can answer it, as with Metadata. Its response can't be a stream of records.
+func (r *requestReader) awaitEarlierWrites(key int16) error {
 	s := r.s
 	if !s.pipe.Writers().IsUsed() {
 		return nil
@@ -127,14 +128,14 @@ func (r *requestReader) awaitTurn(key int16) error {
 	if err := s.pipe.Writers().AwaitAll(); err != nil {
 		return err
 	}
-	for {
+	for { // a detached session may have passed earlier requests to other brokers
 		s.mu.Lock()
-		elsewhere := s.up.elsewhere
+		unanswered := s.up.atOtherBrokers
 		s.mu.Unlock()
-		if elsewhere == 0 {
+		if unanswered == 0 {
 			return nil
 		}
-		if err := r.await(nil, nil); err != nil {
+		if err := r.awaitWakeUp(); err != nil {
 			return err
 		}
 	}

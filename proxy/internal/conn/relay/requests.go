@@ -122,13 +122,16 @@ func (r *requestReader) awaitQueueSpace() error {
 		if !full {
 			return nil
 		}
-		if err := r.await(nil, nil); err != nil {
+		if err := r.awaitWakeUp(); err != nil {
 			return err
 		}
 	}
 }
 
 var errGaveUp = errors.New("waited too long")
+
+// awaitWakeUp waits until the session is woken, as after a response. It fails if the session ends.
+func (r *requestReader) awaitWakeUp() error { return r.await(nil, nil) }
 
 // await waits until the session is woken, changed is closed, or giveUp fires.
 func (r *requestReader) await(changed <-chan struct{}, giveUp <-chan time.Time) error {
@@ -178,7 +181,7 @@ func (r *requestReader) route(request []byte, c *frame.Chunk, cost int64) error 
 	if h.Len >= 0 {
 		r.s.pipe.NoteRequest(h.Key, h.Version, request[frame.LengthPrefix+h.Len:])
 	}
-	if err := r.awaitTurn(h.Key); err != nil {
+	if err := r.awaitEarlierWrites(h.Key); err != nil {
 		r.s.memory.Release(cost)
 		return err
 	}

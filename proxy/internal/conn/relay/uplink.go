@@ -36,14 +36,14 @@ type uplink struct {
 	flushSoon  func()      // that goroutine's function
 
 	// Guarded by the session's mu.
-	requests    queue[forwarded] // those that wait for a response from this broker, in their order
-	isDetached  bool             // see detach.go
-	elsewhere   int              // how many requests another broker is to answer
-	passesAcks0 bool             // a request without a response was forwarded
-	unsent      [][]byte         // requests that are buffered but not written yet
-	held        []*frame.Chunk   // the memory of the writer's requests among them
-	lastIsAcks0 bool             // the last forwarded request gets no response (acks=0)
-	renewal     renewal
+	requests       queue[forwarded] // those that wait for a response from this broker, in their order
+	isDetached     bool             // see detach.go
+	atOtherBrokers int              // how many requests askElsewhere has sent that have no response yet
+	passesAcks0    bool             // a request without a response was forwarded
+	unsent         [][]byte         // requests that are buffered but not written yet
+	held           []*frame.Chunk   // the memory of the writer's requests among them
+	lastIsAcks0    bool             // the last forwarded request gets no response (acks=0)
+	renewal        renewal
 }
 
 // chanMutex may be held while waiting for the network or a timer. It is a channel, so that the clock

@@ -92,7 +92,7 @@ func (s *Session) watchClient(now int64, roomAwaited bool) {
 		s.client.Log().Debug("closed an idle client connection")
 		s.idledOut = true
 		s.reader.in.Stop() // requests that have arrived are still handled
-	case s.hasStaleMetadata():
+	case s.mustEnd():
 		s.reader.in.Stop()
 	}
 	if unconfirmed > 0 {
@@ -130,13 +130,12 @@ func (s *Session) isIdle(now int64) bool {
 // isCrowded reports whether connections run short.
 func (s *Session) isCrowded() bool { return s.cfg.Stats.Connections.Load() >= s.cfg.Crowd }
 
-// hasStaleMetadata reports whether the session has to end, since it may lead to another broker than its
-// client thinks. It also returns true if the session came through a spare listener that has closed since.
-func (s *Session) hasStaleMetadata() bool {
-	if e := s.client.Endpoint; e.Spare != 0 {
+// mustEnd reports whether the session may lead to another broker than its client thinks. The client then has to connect again.
+func (s *Session) mustEnd() bool {
+	if e := s.client.Endpoint; e.IsSpare() { // it leads to any broker, which will do only until the brokers are known
 		return s.cfg.Listeners.HasClosed(e)
 	}
-	if s.redirected || !s.cfg.Listeners.IsStuck(s.client.Digest(), s.socket, s.client.Link) {
+	if !s.hasStaleMetadata() {
 		return false
 	}
 	// With acks=0, a broker closes the connection itself if it refuses a batch. Closing a working
@@ -144,4 +143,9 @@ func (s *Session) hasStaleMetadata() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return !s.up.lastIsAcks0
+}
+
+// hasStaleMetadata reports whether the client seems to take the session's port for that of another broker.
+func (s *Session) hasStaleMetadata() bool {
+	return !s.redirected && s.cfg.Listeners.IsStuck(s.client.Digest(), s.socket, s.client.Link)
 }
