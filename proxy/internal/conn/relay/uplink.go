@@ -21,15 +21,15 @@ import (
 
 // uplink is a session's connection to its broker.
 type uplink struct {
-	s         *Session
-	mu        chanMutex      // serialises writing, connecting and sending again
-	conn      net.Conn       // nil before the first request, and while isDetached is set; changed under mu and the session's mu
-	done      chan struct{}  // closed when the response goroutine has ended; nil before the first connection
-	writing   [][]byte       // segments that are being written; swapped with unsent
-	spareHeld []*frame.Chunk // swapped with held
-	writer    frame.Writer
-	wasReset  atomic.Bool // a write has found conn reset; the kernel tells that only once
-	gaveUp    atomic.Bool // the broker has been silent for too long; see watchdog.go
+	s        *Session
+	mu       chanMutex      // serialises writing, connecting and sending again
+	conn     net.Conn       // nil before the first request, and while isDetached is set; changed under mu and the session's mu
+	done     chan struct{}  // closed when the response goroutine has ended; nil before the first connection
+	writing  [][]byte       // segments that are being written; swapped with unsent
+	nextHeld []*frame.Chunk // swapped with held
+	writer   frame.Writer
+	wasReset atomic.Bool // a write has found conn reset; the kernel tells that only once
+	gaveUp   atomic.Bool // the broker has been silent for too long; see watchdog.go
 
 	isWriting  atomic.Bool // segments are being written
 	isFlushDue atomic.Bool // a goroutine is about to call flush
@@ -86,8 +86,8 @@ func (u *uplink) flush() {
 	if err := u.connectOnce(); err != nil {
 		return
 	}
-	segments, held := u.takeUnsent(u.spareHeld)
-	defer func() { u.spareHeld = release(held) }()
+	segments, held := u.takeUnsent(u.nextHeld)
+	defer func() { u.nextHeld = release(held) }()
 	defer u.isWriting.Store(false)
 	if _, err := u.writer.Write(u.conn, segments); err != nil {
 		if peer.IsReset(err) { // later writes fail with another error, and must not clear it
@@ -113,13 +113,13 @@ func (u *uplink) hasUnsent() bool {
 }
 
 // takeUnsent returns the buffered requests, which count as written from now on; mu is held.
-func (u *uplink) takeUnsent(spare []*frame.Chunk) (segments [][]byte, held []*frame.Chunk) {
+func (u *uplink) takeUnsent(nextHeld []*frame.Chunk) (segments [][]byte, held []*frame.Chunk) {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
 	u.s.watch.Forward(u.s.cfg.Clock)
 	segments = u.unsent
 	u.unsent, u.writing = u.writing[:0], segments
-	held, u.held = u.held, spare
+	held, u.held = u.held, nextHeld
 	u.renewal.unwritten = 0
 	u.isWriting.Store(true)
 	return segments, held
