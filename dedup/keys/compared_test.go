@@ -13,10 +13,10 @@ func TestRedigestAsksForEachCopyUntilOneIsEqual(t *testing.T) {
 		m, id := NewMemory(10, 0), Key{1, 1}
 		m.Add([16]byte{}, id, Place{Offset: 1, Sum: 7})
 		m.Add([16]byte{}, id, Place{Offset: 2})
-		table, batch := NewTableIn(m), []Record{{Key: id, Fine: compared.Digest(1, content, true)}}
+		table, batch := NewTableIn(m), []Record{{Key: id, LongSum: compared.Digest(1, content, true)}}
 		var asked []int64
 		for range 2 {
-			table.Redigest(batch, func(_ *Record, entry Place) (uint16, Fine, bool) {
+			table.Redigest(batch, func(_ *Record, entry Place) (uint16, LongSum, bool) {
 				asked = append(asked, entry.Offset)
 				return 0, compared.Digest(1, uint64(entry.Offset), true), true
 			})

@@ -25,7 +25,7 @@ func (w *world) record(letter rune) Record {
 		letter = 0
 	}
 	if w.exact {
-		r.Sum, r.Fine = Exact(uint64(letter) << 16)
+		r.Sum, r.LongSum = Exact(uint64(letter) << 16)
 	}
 	return r
 }

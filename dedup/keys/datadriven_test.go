@@ -53,8 +53,8 @@ func parse(word string) Record {
 	if at := strings.IndexAny(word, ":/"); at > 0 {
 		r := parse(word[:at])
 		// All contents have the same Sum, unless they differ in length.
-		if r.Sum, r.Fine = Exact(parse(word[at+1:]).Mark<<16 | uint64(len(word)-at)); word[at] == '/' {
-			r.Fine = Fine{}
+		if r.Sum, r.LongSum = Exact(parse(word[at+1:]).Mark<<16 | uint64(len(word)-at)); word[at] == '/' {
+			r.LongSum = LongSum{}
 		}
 		return r
 	}

@@ -11,8 +11,8 @@ func (m *Memory) grow() {
 		room = m.most
 	}
 	m.entries, m.next = resized(m.entries, room+2), resized(m.next, room+2)
-	if m.fines != nil {
-		m.fines = resized(m.fines, room+2)
+	if m.longSums != nil {
+		m.longSums = resized(m.longSums, room+2)
 	}
 	oldHeads, oldMask := m.heads, uint32(1)<<m.width-1
 	m.heads, m.width = make([]uint32, room), widthFor(room)

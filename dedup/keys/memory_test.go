@@ -104,7 +104,7 @@ func TestMemory(t *testing.T) {
 			default:
 				now += 1000
 				added++
-				s := stored{Key{uint64(rapid.Uint32().Draw(rt, "hash")), added}, Place{Offset: int64(step), Fine: Fine{byte(step / 20)}}, now, rapid.ByteRange('a', 'c').Draw(rt, "topic")}
+				s := stored{Key{uint64(rapid.Uint32().Draw(rt, "hash")), added}, Place{Offset: int64(step), LongSum: LongSum{byte(step / 20)}}, now, rapid.ByteRange('a', 'c').Draw(rt, "topic")}
 				m.SetTime(now)
 				m.Meet([16]byte{s.topic}, string(s.topic), 0)
 				m.Add([16]byte{s.topic}, s.key, s.at)
@@ -146,7 +146,7 @@ func TestAGrownMemoryEqualsALargeOne(t *testing.T) {
 			for i, n := range added {
 				m.Sweep(int64(i) * 100)
 				m.Meet([16]byte{1}, "a", 0)
-				m.Add([16]byte{1}, keyOf(n), Place{Offset: int64(i), Fine: Fine{1}})
+				m.Add([16]byte{1}, keyOf(n), Place{Offset: int64(i), LongSum: LongSum{1}})
 			}
 		}
 		for _, n := range added {
@@ -156,8 +156,8 @@ func TestAGrownMemoryEqualsALargeOne(t *testing.T) {
 			}
 		}
 	})
-	if size := KeyBytes + unsafe.Sizeof(Fine{}); size != FineKeyBytes {
-		t.Errorf("a key with its Fine takes %d bytes", size)
+	if size := KeyBytes + unsafe.Sizeof(LongSum{}); size != LongSumKeyBytes {
+		t.Errorf("a key with its LongSum takes %d bytes", size)
 	}
 }
 

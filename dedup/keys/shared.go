@@ -5,7 +5,7 @@ import "slices"
 // Held is what the shared store holds for an id. The id is either stored, or pending in a slot.
 type Held struct {
 	Stored bool
-	Place  Place // if it is stored. If it is pending, only Sum and Fine of an exact record are set
+	Place  Place // if it is stored. If it is pending, only Sum and LongSum of an exact record are set
 	Slot   Slot  // if it is pending
 	At     int64 // when it was claimed, in milliseconds
 }
@@ -59,7 +59,7 @@ func Shared(batch []Record, held []Held, newSlot Slot) (t *Table, claimed bool) 
 			}
 			claims[h.Slot] = c
 		}
-		r.Sum, r.Fine = h.Place.Sum, h.Place.Fine // whoever claimed the id may have sent other content
+		r.Sum, r.LongSum = h.Place.Sum, h.Place.LongSum // whoever claimed the id may have sent other content
 		c.records = append(c.records, r)
 		t.pending.set(r.Key, c)
 	}

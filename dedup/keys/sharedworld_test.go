@@ -21,7 +21,7 @@ type sharedStore map[Key]Held
 // the store holds now.
 func (s sharedStore) claim(r Record, mine Slot) Held {
 	if _, held := s[r.Key]; !held && r.Key != (Key{}) {
-		s[r.Key] = Held{Slot: mine, Place: Place{Sum: r.Sum, Fine: r.Fine}}
+		s[r.Key] = Held{Slot: mine, Place: Place{Sum: r.Sum, LongSum: r.LongSum}}
 	}
 	return s[r.Key]
 }
@@ -143,7 +143,7 @@ func (w *world) claims(i int, c *client, add adder) {
 		} else {
 			r := c.records[len(c.held)]
 			if w.bug == blindClaim {
-				r.Sum, r.Fine = 0, Fine{}
+				r.Sum, r.LongSum = 0, LongSum{}
 			}
 			c.held = append(c.held, w.store.claim(r, c.mine))
 		}

@@ -19,7 +19,7 @@ func (w *world) clone() *world {
 	table := func(t *Table) *Table {
 		stored := *t.stored
 		stored.entries, stored.heads = slices.Clone(stored.entries), slices.Clone(stored.heads)
-		stored.fines = slices.Clone(stored.fines)
+		stored.longSums = slices.Clone(stored.longSums)
 		same := NewTable(&stored)
 		for key, c := range t.pending.all {
 			same.pending.set(key, claim(c))
@@ -78,7 +78,7 @@ func (w *world) key() string {
 		key := Key{uint64(r), 1}
 		d.held(w.store[key])
 		at, stored := w.table.stored.Find(key)
-		d.content(at.Fine)
+		d.content(at.LongSum)
 		p := w.table.pending.get(key)
 		if d.flags(stored, p != nil); p != nil {
 			d.slot(p.Slot)
@@ -88,7 +88,7 @@ func (w *world) key() string {
 			}
 			for _, r := range p.records {
 				d.numbers(int(r.Mark))
-				d.content(r.Fine)
+				d.content(r.LongSum)
 			}
 		}
 	}
@@ -184,10 +184,10 @@ func (d *description) table(t *Table, batch []Record) {
 func (d *description) held(h Held) {
 	d.slot(h.Slot)
 	d.flags(h.Stored)
-	d.content(h.Place.Fine)
+	d.content(h.Place.LongSum)
 }
 
-func (d *description) content(f Fine) {
+func (d *description) content(f LongSum) {
 	if d.world.exact {
 		d.numbers(int(f[len(f)-1]))
 	}

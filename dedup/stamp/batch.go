@@ -20,8 +20,8 @@ type Batch struct {
 
 	// LeftEarly is set if its client has closed the connection within ShortestTimeout. It then has seen no failure.
 	LeftEarly bool
-	// HasFineTimes is set if IsFineTime was true for an earlier batch of its connection and partition.
-	HasFineTimes bool
+	// HasPreciseTimes is set if IsPreciseTime was true for an earlier batch of its connection and partition.
+	HasPreciseTimes bool
 
 	refused bool // surely not stored
 	refill  bool // written into the slot of an older batch
@@ -105,7 +105,7 @@ func (t *Table) Miss(b *Batch, now int64) (unread bool) {
 		return false
 	}
 	b.Copy = t.Open(b.Place, b.Slot, b.State, b.Offset, now)
-	b.Copy.link, b.Copy.leftEarly, b.Copy.hasFineTimes = b.Link, b.LeftEarly, b.HasFineTimes
+	b.Copy.link, b.Copy.leftEarly, b.Copy.hasPreciseTimes = b.Link, b.LeftEarly, b.HasPreciseTimes
 	return true
 }
 

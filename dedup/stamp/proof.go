@@ -13,19 +13,19 @@ import "slices"
 // below the shortest timeout that programs use, and above the time that a healthy Kafka takes.
 const ShortestTimeout = 500e6
 
-// IsFineTime reports whether a timestamp shows a clock that tells messages apart. One that is missing, or in whole seconds, does
-// not. But a fine clock hits a whole second, too. So it is enough that the copy or its connection's earlier batches show one.
-func IsFineTime(time int64) bool { return time > 0 && time%1000 != 0 }
+// IsPreciseTime reports whether a timestamp shows a clock that tells messages apart. One that is missing, or in whole seconds, does
+// not. But a precise clock hits a whole second, too. So it is enough that the copy or its connection's earlier batches show one.
+func IsPreciseTime(time int64) bool { return time > 0 && time%1000 != 0 }
 
-func (c Claim) hasFineTime() bool { return c.Copy.hasFineTimes && c.record().Time > 0 }
+func (c Claim) hasPreciseTime() bool { return c.Copy.hasPreciseTimes && c.record().Time > 0 }
 
 // isProvenBy reports whether the timestamp of an equal record shows that it is the retry of c's record.
-func (c Claim) isProvenBy(r Record) bool { return c.hasFineTime() && c.record().Time == r.Time }
+func (c Claim) isProvenBy(r Record) bool { return c.hasPreciseTime() && c.record().Time == r.Time }
 
 // isOlderThan reports whether c's record was made before another value of its record key, which has this timestamp. A new
 // message that is to replace that value can't have the record's timestamp. So a proven retry is still skipped, and the newer
 // value stays the last. That keeps the order of a client that retries its batches backwards, as Java does without idempotence.
-func (c Claim) isOlderThan(time int64) bool { return c.hasFineTime() && c.record().Time < time }
+func (c Claim) isOlderThan(time int64) bool { return c.hasPreciseTime() && c.record().Time < time }
 
 // accepts reports whether the timestamp of an equal record lets it claim c. leftEarly is that of the record's question.
 func (c Claim) accepts(r Record, leftEarly bool) bool {

@@ -29,10 +29,10 @@ const (
 	Whole   Coverage = ExactBit // record key and value
 )
 
-// CoverageOf takes the Sum and the Fine of a record. The Sum is 0 if the Fine is a Digest.
-func CoverageOf(sum uint16, fine [6]byte) Coverage {
+// CoverageOf takes the Sum and the LongSum of a record. The Sum is 0 if the LongSum is a Digest.
+func CoverageOf(sum uint16, longSum [6]byte) Coverage {
 	if sum != 0 {
 		return Whole
 	}
-	return (Coverage(fine[0])<<8 | Coverage(fine[1])) &^ ExactBit
+	return (Coverage(longSum[0])<<8 | Coverage(longSum[1])) &^ ExactBit
 }

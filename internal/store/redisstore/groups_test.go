@@ -147,7 +147,7 @@ func TestGroupsWriteTheSameEntries(t *testing.T) {
 		}
 		s, exact, long := byHand(t, allowMSETEX, store.addr), batch(2, "cd"), batch(3, "ef")
 		s.keep(t, 1, "ab", 10)
-		exact.At, exact.Records[0].Fine, long.At, long.Window = 1, keys.Fine{1, 2, 3}, 2, 48*time.Hour
+		exact.At, exact.Records[0].LongSum, long.At, long.Window = 1, keys.LongSum{1, 2, 3}, 2, 48*time.Hour
 		if err := s.Claim(t.Context(), []*Batch{exact, long}); err != nil {
 			t.Fatal(err)
 		}

@@ -72,7 +72,7 @@ func TestWhoSetsKeysWithoutALook(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s, b := unconnected(t), batch(1, "ab")
 			if b.Window = time.Minute; c.exact {
-				b.Records[0].Fine[0] = 1
+				b.Records[0].LongSum[0] = 1
 			}
 			time.Sleep(c.inKafka)
 			settleAs(s, b, !c.foreign)

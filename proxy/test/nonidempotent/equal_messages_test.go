@@ -35,7 +35,7 @@ func TestScriptsSendAnEqualMessage(t *testing.T) {
 }
 
 // One timestamp in a thousand is a whole second. The batches before it show that the client's clock is finer.
-func TestAWholeSecondOfAFineClockProvesARetry(t *testing.T) {
+func TestAWholeSecondOfAPreciseClockProvesARetry(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t)
 	c := r.Dial(t)

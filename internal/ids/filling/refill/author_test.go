@@ -13,7 +13,7 @@ func TestWhatARecordDoesToItsEntry(t *testing.T) {
 		return keys.Held{Stored: true, Place: keys.Place{Partition: partition, Offset: offset, Sum: 2}}
 	}
 	same := keys.Held{Stored: true, Place: id.Place}
-	ofOtherParts := keys.Held{Stored: true, Place: keys.Place{Partition: 1, Offset: 7, Fine: compared.Digest(1, 1, true)}}
+	ofOtherParts := keys.Held{Stored: true, Place: keys.Place{Partition: 1, Offset: 7, LongSum: compared.Digest(1, 1, true)}}
 	renewed, left := Change{Place: id.Place, Until: 1400}, Change{IsLeft: true}
 	stranger, twin := Author{Observes: true}, Author{Observes: true, OwnsClaims: true, OwnsWindows: true}
 	for name, c := range map[string]struct {

@@ -36,14 +36,14 @@ func (j *job) noteAcknowledged(offset int64) error {
 	for rank, o := range all {
 		r := &logged[rank]
 		switch {
-		case !hasFine(*r):
+		case !hasLongSum(*r):
 		case !o.IsFound && mayHoldRival && keepsConflicts: // without digests, the next verdict takes it for a conflict
-			hasConflict, r.Sum, r.Fine = true, 0, keys.Fine{}
+			hasConflict, r.Sum, r.LongSum = true, 0, keys.LongSum{}
 		default:
 			hasConflict = hasConflict || r.Differs(o.Place)
 			isReordered = isReordered || o.Offset != endOf(offset, rank)
 			isUnread = isUnread || !o.IsFound
-			r.Sum, r.Fine = o.Sum, o.Fine
+			r.Sum, r.LongSum = o.Sum, o.LongSum
 		}
 	}
 	if isUnread && mayHoldRival {
@@ -68,7 +68,7 @@ func (j *job) noteAcknowledged(offset int64) error {
 	return nil
 }
 
-func hasFine(r keys.Record) bool { return r.Fine != keys.Fine{} }
+func hasLongSum(r keys.Record) bool { return r.LongSum != keys.LongSum{} }
 
 // doubtsAboutSlot returns the reasons to read an acknowledged slot back. Only a table in memory knows the order of a rival.
 func (j *job) doubtsAboutSlot() (mayDiffer, mayBeReordered bool) {
@@ -78,7 +78,7 @@ func (j *job) doubtsAboutSlot() (mayDiffer, mayBeReordered bool) {
 		return false, false
 	case len(v.Write) > len(v.Claim.Records()): // a rival writes only claimed ids, so its batch would be shorter
 		return false, false
-	case !slices.ContainsFunc(kb.Records, hasFine):
+	case !slices.ContainsFunc(kb.Records, hasLongSum):
 		return false, false
 	case !j.store.IsShared():
 		// A rival in an earlier process may have filled the slot of a client's producer id; see mayHoldStranger.

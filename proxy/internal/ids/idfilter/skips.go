@@ -82,7 +82,7 @@ func (rep *reporter) countDeleted(kb *idtable.Batch, written []bool) {
 
 // isUncompared reports whether a record's rule compares exactly, and its original has no digest of the same parts.
 func isUncompared(r *keys.Record, original keys.Place) bool {
-	return r.Fine != keys.Fine{} && compared.CoverageOf(r.Sum, r.Fine) != compared.CoverageOf(original.Sum, original.Fine)
+	return r.LongSum != keys.LongSum{} && compared.CoverageOf(r.Sum, r.LongSum) != compared.CoverageOf(original.Sum, original.LongSum)
 }
 
 // checkObserved is checkSkipped for a rule that only observes. raw and decoded are the same batch.

@@ -82,7 +82,7 @@ func (k *Keys) NoteWholeSlot(kb *Batch, logged []keys.Record, offset int64) {
 	}
 	held := make([]keys.Held, len(others))
 	for i, r := range others {
-		held[i] = keys.Held{Slot: c.Slot, At: c.At, Place: keys.Place{Sum: r.Sum, Fine: r.Fine}}
+		held[i] = keys.Held{Slot: c.Slot, At: c.At, Place: keys.Place{Sum: r.Sum, LongSum: r.LongSum}}
 	}
 	rest := &Batch{Origin: kb.Origin}
 	rest.Table, _ = keys.Shared(others, held, keys.Slot{})

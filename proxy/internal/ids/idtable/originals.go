@@ -24,12 +24,12 @@ func (k *Keys) MissingOriginals(kb *Batch) []originals.Original {
 
 // redigest gives the table the originals that were found, and returns those that nobody has looked for. The lock is held.
 func (kb *Batch) redigest() (missing []originals.Original) {
-	kb.Table.Redigest(kb.Records, func(r *keys.Record, entry keys.Place) (uint16, keys.Fine, bool) {
+	kb.Table.Redigest(kb.Records, func(r *keys.Record, entry keys.Place) (uint16, keys.LongSum, bool) {
 		o, wasSought := kb.originals[storedCopy{r.Mark, entry.Partition, entry.Offset}]
 		if !wasSought {
 			missing = append(missing, originals.Original{Mark: r.Mark, Place: entry})
 		}
-		return o.Sum, o.Fine, o.IsFound
+		return o.Sum, o.LongSum, o.IsFound
 	})
 	return missing
 }

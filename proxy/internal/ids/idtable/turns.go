@@ -51,7 +51,7 @@ func (kb *Batch) dropUnstoredIDs(held []keys.Held) (dropped int) {
 // dropID lets record i be written like one without an id.
 func (kb *Batch) dropID(i int) {
 	kb.Records[i].Key = keys.Key{}
-	kb.Records[i].Fine = keys.Fine{}
+	kb.Records[i].LongSum = keys.LongSum{}
 	if u := &kb.withoutDigest; u.indexes != nil { // otherwise note finds the record
 		u.indexes = append(u.indexes, i)
 	}

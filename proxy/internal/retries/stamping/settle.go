@@ -28,7 +28,7 @@ func (s *Step) Stamped(part *writer.Part) {
 		return
 	}
 	st := &p.Stamps[part.Index]
-	st.Slot, st.Sent, st.HasFineTimes = stamp.Slot(part.Stamp), true, part.HasFineTimes()
+	st.Slot, st.Sent, st.HasPreciseTimes = stamp.Slot(part.Stamp), true, part.HasPreciseTimes()
 	st.Location = receipts.Location{Before: part.Before, Near: part.Near}
 	if s.cfg.Journal != nil {
 		// After a kill, the next process may send the batch again only for a client on this machine. Another
