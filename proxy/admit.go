@@ -160,7 +160,7 @@ func (p *Proxy) removeSession(s *relay.Session) {
 // noteRefused counts a refused connection, and sometimes logs it.
 func (p *Proxy) noteRefused(log *zap.Logger, why string) {
 	p.stats.ConnectionsRefused.Add(1)
-	if p.loggedRefusal.IsDue(time.Now()) {
+	if p.loggedRefusal.Allow(time.Now()) {
 		notice.TooManyConnections.LogWith(log, why)
 	}
 }

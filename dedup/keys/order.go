@@ -25,7 +25,7 @@ type producerSequence struct {
 	firsts [5]int32
 	stored uint8 // how many of them are set
 
-	gap   bool   // the last batch was Early (see Resumes)
+	gap   bool   // the last batch was Early (see Resume)
 	early int32  // its first sequence
 	link  uint64 // and its connection
 }
@@ -70,14 +70,15 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 	return InOrder
 }
 
-// Resumes reports whether an Early batch is in order, because the missing batches went through another Oncegate. It
-// records the batch, so it must be called exactly once for each Early batch. After an error, a client goes back to
-// the oldest batch that it still has. If that one is Early, too, the missing ones will never come. That holds only
-// within one connection: an old one may still deliver the same batches.
-func (o *Order) Resumes(p Producer, epoch int16, first int32, link uint64) bool {
+// Resume closes the gap before an Early batch, once it is clear that the missing batches went through another Oncegate. It
+// must be called exactly once for each Early batch, and ignores all others.
+//
+// After an error, a client goes back to the oldest batch that it still has. If that one is Early, too, the missing ones will
+// never come. That holds only within one connection: an old one may still deliver the same batches.
+func (o *Order) Resume(p Producer, epoch int16, first int32, link uint64) {
 	at, known := o.next[p]
 	if !known || at.epoch != epoch || !sequence.After(first, at.next) {
-		return false
+		return
 	}
 	wentBack := at.gap && at.link == link && !sequence.After(first, at.early)
 	if wentBack {
@@ -87,7 +88,6 @@ func (o *Order) Resumes(p Producer, epoch int16, first int32, link uint64) bool 
 	at.early = first
 	at.link = link
 	o.next[p] = at
-	return wentBack
 }
 
 // Stored records that a batch is stored. last is the sequence of its last record.

@@ -178,7 +178,7 @@ func (w *reuseWorld) decide(p *process) {
 		p.asked = new(w.state())
 		return
 	case LacksSlot:
-		if p.more > 0 && p.table.MayLend(w.own(p)) && w.bug != joinedAstray {
+		if p.more > 0 && p.table.CheckReuse(w.own(p)) && w.bug != joinedAstray {
 			p.more = 0
 			return
 		}

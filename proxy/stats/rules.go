@@ -75,7 +75,7 @@ type Rule struct {
 	lacks     sample // records without an id
 	conflicts sample // among those with an id
 	lack      Lack   // why the last record without an id had none
-	detail    string // see SawIDs
+	detail    string // see NoteIDs
 }
 
 // Lack says why a record has no id: Part, such as "json:id", and Why, such as "is missing".
@@ -110,10 +110,10 @@ func (r *Rule) Add(t Tally) (manyConflict bool) {
 	return t.Conflicts > 0 && r.conflicts.many(conflictShare)
 }
 
-// SawIDs records how many records of a batch have an id, and how many have none. If some have none,
+// NoteIDs records how many records of a batch have an id, and how many have none. If some have none,
 // detail says what is missing and names the rule, and most reports whether most of the rule's newest
-// records have no id. SawIDs allocates only when lack changes.
-func (r *Rule) SawIDs(with, without int, lack Lack) (detail string, most bool) {
+// records have no id. NoteIDs allocates only when lack changes.
+func (r *Rule) NoteIDs(with, without int, lack Lack) (detail string, most bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lacks.add(uint64(without), uint64(with+without))

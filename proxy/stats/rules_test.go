@@ -23,7 +23,7 @@ func TestRuleIsDoubtedByItsNewestRecords(t *testing.T) {
 	} {
 		var r Rule
 		for _, b := range c.batches {
-			r.SawIDs(b.good, b.suspect, lack)
+			r.NoteIDs(b.good, b.suspect, lack)
 			r.Add(Tally{Stored: uint64(b.good), LeftOut: uint64(b.suspect), Conflicts: uint64(b.suspect)})
 		}
 		if _, d := r.Read(); (d.NoIDs == "json:id is missing") != c.noIDs || d.Conflicts != c.conflicts {

@@ -30,7 +30,7 @@ type link struct {
 	isHome       bool
 	isOpen       bool
 	isOver       bool // it takes no more requests
-	isUnanswered bool // see isOutOfReach
+	isUnanswered bool // see checkOutOfReach
 
 	// flights has the requests without a response, oldest first. A broker answers in that order.
 	flights  []*flight
@@ -146,9 +146,9 @@ func (l *link) answered(response []byte) error {
 	return nil
 }
 
-// isOutOfReach reports whether the link has not connected, or its broker's machine has stopped acknowledging data. For a link
-// that is over, that is the last result. The lock is held.
-func (l *link) isOutOfReach() bool {
+// checkOutOfReach reports whether the link has not connected, or its broker's machine has stopped acknowledging data. It records
+// the result, since the kernel can't be asked once the link is over. The lock is held.
+func (l *link) checkOutOfReach() bool {
 	switch {
 	case !l.isOpen:
 		return true

@@ -80,7 +80,7 @@ func (s *Set) build(l *link, out outgoing) {
 		first := &f.batches[0]
 		isAlike := first.writer.Version == out.writer.Version && first.acks == out.acks
 		fits := f.bytes+size <= maxRequestBytes || f.isPartOfClientsRequest(&out)
-		if !isAlike || !fits || !l.admits(out.writer) {
+		if !isAlike || !fits || !l.reservePartition(out.writer) {
 			s.postBuilt(l)
 		}
 	}
@@ -124,10 +124,10 @@ func (w *Writer) address() address {
 	return address{name: w.Name, index: w.Index}
 }
 
-// admits reports whether the next request, which has a batch already, may also have one of w. Several writers can
-// have one partition: those of an earlier process's clients, or those of a topic and of its successor. Kafka would
-// store only one of their batches, and acknowledge all.
-func (l *link) admits(w *Writer) bool {
+// reservePartition takes the place of w's partition in the next request, which has a batch already. It returns false if that
+// place is taken. Several writers can have one partition: those of an earlier process's clients, or those of a topic and of its
+// successor. Kafka would store only one of their batches, and acknowledge all.
+func (l *link) reservePartition(w *Writer) bool {
 	if len(l.next.batches) == 1 {
 		if l.inNext == nil {
 			l.inNext = make(map[address]bool)

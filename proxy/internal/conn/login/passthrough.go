@@ -45,7 +45,7 @@ func (l *Login) identify(token []byte) {
 // refuseUnexpected returns the response to a SASL request that is neither needed nor forwarded. A
 // broker responds in the same way on a listener without SASL, or after a login.
 func (l *Login) refuseUnexpected(h *wire.RequestHeader) kmsg.Response {
-	if l.cfg.Credentials == nil && l.cfg.unexpected.IsDue(time.Now()) {
+	if l.cfg.Credentials == nil && l.cfg.unexpected.Allow(time.Now()) {
 		notice.UnexpectedLogin.Log(l.client.Log())
 	}
 	return refusal(h, wire.IllegalSASLState, "refused by Oncegate, not by the broker: SASL is not expected here")

@@ -31,8 +31,8 @@ func (s *Session) mayHideClose() bool {
 	return !isIdle && peer.Unread(s.socket) >= minHiding // idle connections are many, and need no system call
 }
 
-// hasBacklog reports whether the socket has had unread requests for BacklogAfter.
-func (o *outbox) hasBacklog(now int64) bool {
+// checkBacklog reports whether the socket has had unread requests for BacklogAfter. If it finds none, that time begins anew.
+func (o *outbox) checkBacklog(now int64) bool {
 	if now-o.caughtUp.Load() < int64(BacklogAfter) {
 		return false
 	}
@@ -69,14 +69,14 @@ func (o *outbox) checkForDisconnect(now int64, mayProbe bool) {
 		return
 	}
 	// Lost packets hide a close, too. Before a new connection writes, the kernel can rule that out for a client on this machine.
-	if isAsked := mayProbe && peer.IsDirect(o.s.socket); !o.hasBacklog(now) && !isAsked {
+	if isAsked := mayProbe && peer.IsDirect(o.s.socket); !o.checkBacklog(now) && !isAsked {
 		return
 	}
 	end, known := o.s.cfg.Neighbour(o.s.socket)
 	switch {
 	case end.Closed || o.s.client.Disconnected.Load():
 		o.noteDisconnect()
-	case !known && mayProbe && o.hasBacklog(now):
+	case !known && mayProbe && o.checkBacklog(now):
 		o.writeEarlyByte()
 	}
 }

@@ -81,7 +81,7 @@ func (s *Session) holdsMemory(before int64) bool {
 // whose client leaves large responses unread.
 func (s *Session) watchClient(now int64, roomAwaited bool) {
 	s.mu.Lock()
-	idle, unconfirmed := s.isIdle(now), s.out.unconfirmed.size
+	idle, unconfirmed := s.checkIdle(now), s.out.unconfirmed.size
 	s.mu.Unlock()
 	switch {
 	case roomAwaited && s.readsNothing(now):
@@ -106,14 +106,15 @@ type quiet struct {
 	since int64
 }
 
-// isIdle reports whether a client has been quiet for too long; mu is held.
+// checkIdle records whether a client was active since the last call, and reports whether it has been quiet for too long; mu
+// is held.
 //
 // Some clients connect long before their first request, and never connect again. A broker waits for them as for any idle
 // client. But a flood of such connections must not lock others out, so they get less time once many are open.
 //
 // Some clients also never connect again after a pause, and their brokers may allow a longer one than MaxIdle. On loopback,
 // the kernel ends the connection of a client that has died. So there, it may stay until connections run short.
-func (s *Session) isIdle(now int64) bool {
+func (s *Session) checkIdle(now int64) bool {
 	if s.reads == 0 || s.reads != s.quiet.reads || s.pending.size > 0 || s.serving {
 		s.quiet = quiet{s.reads, now}
 	}

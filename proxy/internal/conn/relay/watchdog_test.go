@@ -14,7 +14,7 @@ import (
 func TestNewConnectionIsNotIdle(t *testing.T) {
 	t.Parallel()
 	s := &Session{cfg: &Config{MaxIdle: time.Minute}}
-	if s.isIdle(int64(time.Hour)) {
+	if s.checkIdle(int64(time.Hour)) {
 		t.Error("it is idle")
 	}
 }
@@ -26,7 +26,7 @@ func TestOnlyLoopbackIsFreeOfTheIdleLimit(t *testing.T) {
 	for host, want := range map[string]bool{peer.Loopback: false, "192.0.2.1": true} {
 		s := &Session{cfg: cfg, reads: 2, quiet: quiet{reads: 2}}
 		s.client.Host = host
-		if got := s.isIdle(int64(time.Hour)); got != want {
+		if got := s.checkIdle(int64(time.Hour)); got != want {
 			t.Errorf("a client on %s is idle: %t, want %t", host, got, want)
 		}
 	}

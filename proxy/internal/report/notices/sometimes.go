@@ -13,8 +13,8 @@ type Sometimes struct {
 
 const repeatAfter = 20 * time.Second
 
-// IsDue reports whether the warning should be logged now.
-func (s *Sometimes) IsDue(now time.Time) bool {
+// Allow reports whether the warning should be logged now. If so, it returns false for the next repeatAfter.
+func (s *Sometimes) Allow(now time.Time) bool {
 	last := s.last.Load()
 	return now.UnixNano()-last >= int64(repeatAfter) && s.last.CompareAndSwap(last, now.UnixNano())
 }

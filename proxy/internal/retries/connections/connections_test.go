@@ -27,7 +27,7 @@ func TestWritersOfAPartition(t *testing.T) {
 		{writes: 3, newest: true, alone: true},
 	} {
 		delete(open, step.closes)
-		newest, alone := w.Begins(step.writes, topics.Partition{}, func(l dedup.Link) bool { return open[l] })
+		newest, alone := w.Begin(step.writes, topics.Partition{}, func(l dedup.Link) bool { return open[l] })
 		if newest != step.newest || alone != step.alone {
 			t.Fatalf("%+v: newest %v, alone %v", step, newest, alone)
 		}
@@ -41,7 +41,7 @@ func TestRequestsOfACrowd(t *testing.T) {
 	w, at, looks := table.Joins("a"), topics.Partition{}, 0
 	isOpen := func(dedup.Link) bool { looks++; return true }
 	request := func(link dedup.Link, broker any, isNew bool) {
-		w.Begins(link, at, isOpen)
+		w.Begin(link, at, isOpen)
 		looks += len(w.Sharing([]topics.Partition{at}, isNew, int64(link), 1)) + len(w.MovedFrom(at, broker, isNew))
 	}
 	for link := range dedup.Link(count) {
@@ -61,7 +61,7 @@ func TestRequestsOfACrowd(t *testing.T) {
 	if got := w.Sharing([]topics.Partition{at}, true, 0, 1); got != nil {
 		t.Errorf("after the backlog: %v", got)
 	}
-	if _, alone := w.Begins(count, at, func(dedup.Link) bool { return false }); !alone {
+	if _, alone := w.Begin(count, at, func(dedup.Link) bool { return false }); !alone {
 		t.Error("the others are closed, and the last one is not alone")
 	}
 }

@@ -73,7 +73,7 @@ func (s *Step) isOvertakenIn(to topics.Partition) bool {
 	if !s.identity.Plain() || to.Topic == 0 {
 		return false
 	}
-	isNewest, _ := s.identity.Begins(s.client.Link, to, s.cfg.Clients.Has)
+	isNewest, _ := s.identity.Begin(s.client.Link, to, s.cfg.Clients.Has)
 	if isNewest || !s.set.IsUsed() {
 		return false
 	}

@@ -33,9 +33,9 @@ type undecided struct {
 	since recent.Map[searched, time.Time]
 }
 
-// isWorthRetry reports whether a failed search may have a result at the client's next retry. Only a refusal shows that it
-// won't: a broker that has just restarted is slow, and ends connections.
-func (u *undecided) isWorthRetry(batch searched, err error) bool {
+// noteFailure records a failed search, and reports whether it may have a result at the client's next retry. Only a refusal
+// shows that it won't: a broker that has just restarted is slow, and ends connections.
+func (u *undecided) noteFailure(batch searched, err error) (isWorthRetry bool) {
 	switch {
 	case upstream.IsTemporary(err):
 		return true

@@ -150,7 +150,7 @@ func (d *dialogue) failsAfterLookup(t *testing.T, td *datadriven.TestData, leade
 	d.unreachable.Named(leader, td.HasArg("out-of-reach"), waited*millisecond, d.now)
 	parts := Waiting{Acks0: isAcks0, HaveKeys: func() bool { return !td.HasArg("keyless") }}
 	others := Others{InTopic: td.HasArg("others-lead"), OnConnection: td.HasArg("others-wait"), AreHeldUp: td.HasArg("others-wait")}
-	return d.leaderless.MustFail(parts, others, td.HasArg("redpanda"), d.now) || d.unreachable.MustFail(parts, others, d.now)
+	return d.leaderless.Decide(parts, others, td.HasArg("redpanda"), d.now) || d.unreachable.MustFail(parts, others, d.now)
 }
 
 func (d *dialogue) goOn() {
