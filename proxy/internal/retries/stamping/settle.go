@@ -21,27 +21,36 @@ import (
 	"github.com/oncegate/oncegate/proxy/internal/writer/core"
 )
 
-// Stamped implements writer.Owner. It notes the batch in the journal, before it is sent.
+// Stamped implements writer.Owner. Before a batch is sent, it records its stamp and where the log will have it: in the request,
+// and in the journal. If the response is lost or Oncegate is killed, that is how the client's retry is recognised.
 func (s *Step) Stamped(part *writer.Part) {
 	p := part.Request
 	if p.Acks0 || !s.cfg.Stamp { // a client with acks=0 never retries, so it needs no receipts
 		return
 	}
 	st := &p.Stamps[part.Index]
-	st.Slot, st.Sent, st.HasPreciseTimes = stamp.Slot(part.Stamp), true, part.HasPreciseTimes()
-	st.Location = receipts.Location{Before: part.Before, Near: part.Near}
+	st.Slot = stamp.Slot(part.Stamp)
+	st.Sent = true
+	st.HasPreciseTimes = part.HasPreciseTimes() // if so, an equal timestamp proves a retry
+	st.Location = receipts.Location{
+		Before: part.Before, // how many records of other parts come before it in the joined batch
+		Near:   part.Near,   // the offset at which a search for it begins
+	}
 	if s.cfg.Journal != nil {
 		// After a kill, the next process may send the batch again only for a client on this machine. Another
 		// client may come back through another Oncegate, and write newer values there.
 		mayResend := s.client.Host == peer.Loopback && !s.client.SASLPassthrough.Load()
-		at := journal.InChain(part.Before)
-		if !part.IsAlone {
+		at := journal.InChain(part.Before) // its position in the joined batch
+		if !part.IsAlone {                 // it was joined with others, or follows batches that are still in flight
 			at |= journal.Dependent
 		}
 		s.cfg.Receipts.Sending(&st.Batch, at, s.topicOf(part), time.Now().UnixMilli(), mayResend, part.Batch, part.Chunk)
 	}
-	if s.client.MissesRecorded.Load() { // nobody waits for this connection's lock any more
-		s.ReadMissed(s.missOne(p, part.Index))
+	// The client has gone, so it will miss the response, and its retry needs receipts now. Reading the records for them takes
+	// time, but nobody waits for this connection's lock any more.
+	if s.client.MissesRecorded.Load() {
+		missed := s.missOne(p, part.Index)
+		s.ReadMissed(missed)
 	}
 }
 
