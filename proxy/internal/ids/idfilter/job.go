@@ -58,7 +58,7 @@ type job struct {
 
 	last           writer.Result          // of the last write
 	isRefused      bool                   // the broker has refused its records
-	hasRival       func(keys.Key) bool    // see rivals; nil until it is asked
+	hasRival       func(keys.Key) bool    // see askAboutRivals; nil until it is asked
 	hasRivalsOrder bool                   // see mayHaveRivalsOrder
 	foundFull      bool                   // the last slot that it has tried to fill was full already
 	logFields      wire.PartitionResponse // its success, as the client may see it

@@ -13,8 +13,9 @@ import (
 // dead-letter=, the owner looks for rivals after its acknowledgement. It writes dead letters for the records that
 // rivals may have replaced.
 
-// rivals is idtable.KeyStore.Rivals. It asks once for each write.
-func (j *job) rivals() func(keys.Key) bool {
+// askAboutRivals asks the store for which ids the job's slot may hold a rival's record. That can take a round trip, so the
+// answer is kept until the next write.
+func (j *job) askAboutRivals() (hasRival func(keys.Key) bool) {
 	if j.hasRival == nil {
 		j.hasRival = j.store.Rivals(j.client.Ctx, j.kb)
 	}
@@ -22,7 +23,7 @@ func (j *job) rivals() func(keys.Key) bool {
 }
 
 // mayHoldStranger reports whether the slot of the last write has a client's producer id, and may have been full before.
-// A rival in an earlier process may then have filled it, and nobody knows of that one.
+// A stranger may then have filled it: a rival in an earlier process, of which no store knows.
 //
 // Kafka shows a full slot by a log append time. A topic that has such times anyway gets needless letters for the first
 // batches of a producer.
@@ -55,7 +56,7 @@ func (j *job) mayHaveRivalsOrder() bool {
 	if clock == topics.LogAppendTime {
 		return false
 	}
-	return j.rivals()(kb.Records[v.Write[0]].Key)
+	return j.askAboutRivals()(kb.Records[v.Write[0]].Key)
 }
 
 // writeRivalLetters writes dead letters for the records of the last turn that rivals may have replaced. After an error,
@@ -68,7 +69,7 @@ func (j *job) writeRivalLetters() error {
 	if !j.deadLetters.ownsSlot || kb.Rule.KeepsOnlyConflicts() || len(kb.Verdict.Claim.Records()) == 0 {
 		return nil
 	}
-	hasRival, ending := j.rivals(), j.ending()
+	hasRival, ending := j.askAboutRivals(), j.ending()
 	var due []keys.Repeat
 	for _, i := range kb.Verdict.Write {
 		if ending.NeedsLetter(turn.Record{IsStored: true, HasRival: hasRival(kb.Records[i].Key)}) && !kb.LacksID(i) {

@@ -22,50 +22,66 @@ func (j *job) noteAcknowledged(offset int64) error {
 		j.noteStored(offset)
 		return nil
 	}
-	slot, logged := j.kb.Verdict.Claim.Slot, j.kb.Written()
-	all := make([]originals.Original, len(logged))
-	for rank, r := range logged {
-		all[rank] = originals.Original{Mark: r.Mark, Place: r.At(slot.Partition, endOf(offset, rank))}
+	slot, written := j.kb.Verdict.Claim.Slot, j.kb.Written()
+	found := make([]originals.Original, len(written))
+	for i, r := range written {
+		found[i] = originals.Original{Mark: r.Mark, Place: r.At(slot.Partition, endOf(offset, i))}
 	}
-	if err := j.findOriginals(all); err != nil {
+	if err := j.findOriginals(found); err != nil {
 		return err
 	}
-	var hasConflict, isReordered, isUnread bool
 	mayHoldRival := mayDiffer && j.mayHaveBeenFull()
-	keepsConflicts := j.kb.Rule.KeepsConflicts && !j.kb.Identity.Exact
-	for rank, o := range all {
-		r := &logged[rank]
-		switch {
-		case !hasLongSum(*r):
-		case !o.IsFound && mayHoldRival && keepsConflicts: // without digests, the next verdict takes it for a conflict
-			hasConflict, r.Sum, r.LongSum = true, 0, keys.LongSum{}
-		default:
-			hasConflict = hasConflict || r.Differs(o.Place)
-			isReordered = isReordered || o.Offset != endOf(offset, rank)
-			isUnread = isUnread || !o.IsFound
-			r.Sum, r.LongSum = o.Sum, o.LongSum
-		}
-	}
-	if isUnread && mayHoldRival {
+	unreadIsConflict := mayHoldRival && j.kb.Rule.KeepsConflicts && !j.kb.Identity.Exact
+	logged, diff := compareSlot(written, found, offset, unreadIsConflict)
+	if diff.isUnread && mayHoldRival {
 		j.client.Notice(notices.Notice{Kind: notice.RepeatUncompared, Topic: j.kb.Topic})
 	}
 	// This ends the claim, so the unknown offset below is only for the client, whose records don't lie in a row.
-	if ordered := originals.InLogOrder(logged, all, offset); ordered != nil && (isReordered || mayBeReordered) {
+	if ordered := originals.InLogOrder(logged, found, offset); ordered != nil && (diff.isReordered || mayBeReordered) {
 		j.cfg.Keys.NoteSlotOrder(j.kb, ordered, offset)
 	}
-	if isReordered {
+	if diff.isReordered {
 		offset = step.UnknownOffset
 	}
-	if !hasConflict {
-		j.deadLetters.isReadBack = !isUnread
-		j.hasRivalsOrder = j.hasRivalsOrder && isUnread // another rule will need the offsets
-		j.noteStored(offset)
+	if diff.hasConflict { // a rival was first, so the next verdict compares the batch with what that has stored
+		j.foundFull = true
+		j.w.PassSlot(slot.Partition, stampOf(slot), int32(len(logged)))
+		j.cfg.Keys.NoteSlotRecords(j.kb, logged, offset)
 		return nil
 	}
-	j.foundFull = true
-	j.w.PassSlot(slot.Partition, stampOf(slot), int32(len(logged)))
-	j.cfg.Keys.NoteSlotRecords(j.kb, logged, offset)
+	j.deadLetters.isReadBack = !diff.isUnread
+	j.hasRivalsOrder = j.hasRivalsOrder && diff.isUnread // another rule will need the offsets
+	j.noteStored(offset)
 	return nil
+}
+
+// slotDiff says how a slot differs from the batch that was written into it. It is zero if they are the same. Each field can be
+// about another record, so several may be set.
+type slotDiff struct {
+	hasConflict bool // the log has an id with other content
+	isReordered bool // the log has an id at another offset
+	isUnread    bool // a record was not found in the log, and so was not compared
+}
+
+// compareSlot compares the records that were written at an offset with what was found for each in the log. Only records with a
+// LongSum are compared. logged is a copy of written, with the log's digests in place of the client's.
+func compareSlot(written []keys.Record, found []originals.Original, offset int64, unreadIsConflict bool) (logged []keys.Record, diff slotDiff) {
+	logged = slices.Clone(written)
+	for i, o := range found {
+		r := &logged[i]
+		switch {
+		case !hasLongSum(*r):
+		case !o.IsFound && unreadIsConflict:
+			diff.hasConflict = true
+			r.Sum, r.LongSum = 0, keys.LongSum{} // without digests, the next verdict takes it for a conflict
+		default:
+			diff.hasConflict = diff.hasConflict || r.Differs(o.Place)
+			diff.isReordered = diff.isReordered || o.Offset != endOf(offset, i)
+			diff.isUnread = diff.isUnread || !o.IsFound
+			r.Sum, r.LongSum = o.Sum, o.LongSum
+		}
+	}
+	return logged, diff
 }
 
 func hasLongSum(r keys.Record) bool { return r.LongSum != keys.LongSum{} }
@@ -86,7 +102,7 @@ func (j *job) doubtsAboutSlot() (mayDiffer, mayBeReordered bool) {
 		return hasStranger || !j.cfg.Keys.HasOneContent(kb), !j.cfg.Keys.HasOneOrder(kb)
 	}
 	// Asking the store takes a round trip. Dead letters need that anyway.
-	return (j.deadLetters.ownsSlot || kb.Rule.KeepsOnlyConflicts() || j.mayHaveBeenFull()) && j.rivals()(kb.Records[v.Write[0]].Key), false
+	return (j.deadLetters.ownsSlot || kb.Rule.KeepsOnlyConflicts() || j.mayHaveBeenFull()) && j.askAboutRivals()(kb.Records[v.Write[0]].Key), false
 }
 
 // mayHaveBeenFull reports whether the last write may have met a full slot. Kafka shows that by a log append time, which some
