@@ -56,23 +56,6 @@ func (m message) isLater(stored message) bool {
 	return m.timestamp > stored.timestamp || m.timestamp == stored.timestamp && isFirstCopy
 }
 
-// choice says what happens to a letter.
-type choice uint8
-
-const (
-	restored choice = iota
-	known
-	outdated
-	overtaken   // it is known, and a message that was sent before it is put back
-	orphaned    // only conflicts are put back, and its original is not known to be in the topic
-	tooOld      // it is old, and its original is not known to be in the topic
-	untraceable // an earlier run may have put it back, and Kafka may have deleted that copy
-	settled     // a decision keeps it out
-	undecided   // it is a conflict that waits for a decision
-)
-
-func (c choice) lacksOriginal() bool { return c == orphaned || c == tooOld || c == untraceable }
-
 // chooser decides which letters are put back. Call expect for all letters, then stored for the
 // topic's messages, and then choose for each letter. Its memory grows only with the number of
 // letters that it expects. One that it does not expect counts as one without its original.
@@ -262,7 +245,7 @@ func (c *chooser) lacksOriginals() bool {
 }
 
 // choose returns what happens to the next letter.
-func (c *chooser) choose(m message) choice {
+func (c *chooser) choose(m message) Verdict {
 	r, isKnown := c.rows[m.recordKey], c.has(m)
 	switch {
 	case c.isSettled(m):
@@ -278,25 +261,25 @@ func (c *chooser) choose(m message) choice {
 		// Only one letter of an id is put back. That must be the conflict, and not a repeat of the deleted original.
 		return orphaned
 	case r == nil && isKnown:
-		return known
+		return Again
 	case r == nil && m.isOld && !c.hasOriginal(m):
 		// Dead letters are kept longer than the topic's messages. So in the end, each true repeat looks missing. A recent
 		// letter without its original is different: the topic was purged, and its messages were sent again.
 		return tooOld
 	case !isKnown && (c.onlyConflicts || r == nil && m.isOld) && !c.originals.wouldKeepCopy(m):
 		c.leave(m)
-		return untraceable
+		return Untraceable
 	case r == nil:
 	case m.hasID() && m.id == r.last.id, isKnown && !r.restored && !c.byContent:
-		return known
+		return Again
 	case isKnown && !c.byContent:
 		return overtaken
 	case !isKnown && !c.hasFirstCopy(m), c.mayBeDeleted(m, r), !r.restored && !m.isLater(r.last), c.stayedOut[m.id]:
 		c.leave(m)
-		return outdated
+		return Outdated
 	}
 	c.take(m)
-	return restored
+	return Missing
 }
 
 // take registers a letter that is put back.

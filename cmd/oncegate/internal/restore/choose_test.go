@@ -48,7 +48,7 @@ func TestChoices(t *testing.T) {
 			chooser.stored(m)
 		}
 		for _, m := range messagesOf(c.letters) {
-			got += string("+=<~"[chooser.choose(m)])
+			got += map[Verdict]string{Missing: "+", Again: "=", Outdated: "<", overtaken: "~"}[chooser.choose(m)]
 		}
 		if got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
@@ -65,7 +65,7 @@ func TestSecondRunAfterCompaction(t *testing.T) {
 	}
 	stored.at = place{offset: 1}
 	c.stored(stored)
-	if first, second := c.choose(letters[0]), c.choose(letters[1]); first != known || second != outdated {
+	if first, second := c.choose(letters[0]), c.choose(letters[1]); first != Again || second != Outdated {
 		t.Errorf("got %d and %d", first, second)
 	}
 }
@@ -78,7 +78,7 @@ func TestARepeatOfAnUnselectedLetterReplacesNoValue(t *testing.T) {
 	for _, m := range messagesOf("ka1 kc3") {
 		c.stored(m)
 	}
-	if got := c.choose(letters[1]); got != outdated {
+	if got := c.choose(letters[1]); got != Outdated {
 		t.Errorf("got %d", got)
 	}
 }

@@ -70,7 +70,7 @@ func (cp *comparison) warnOfRepeats(ctx context.Context, c *chooser) error {
 		if m.isComparable() {
 			isRepeat = c.hasCompared[m.compared] || isRepeat && cp.isExpired(l)
 		}
-		if cp.hasPartition(l) && c.choose(m) == restored && isRepeat && !l.IsLost {
+		if cp.hasPartition(l) && c.choose(m) == Missing && isRepeat && !l.IsLost {
 			count++
 		}
 		return nil
@@ -88,7 +88,7 @@ func (cp *comparison) choose(r *Result, l *Letter, m message) error {
 		return nil
 	}
 	switch chosen := cp.chooser.choose(m); {
-	case chosen == restored:
+	case chosen == Missing:
 		r.addRestored(cp.Request, l, m)
 		if cp.OnChosen != nil {
 			return cp.OnChosen(l)
@@ -97,7 +97,7 @@ func (cp *comparison) choose(r *Result, l *Letter, m message) error {
 		r.addLost(l)
 	default:
 		r.addLeftOut(cp.Request, cp.chooser, chosen, l, m)
-		if cp.OnTooOld != nil && (chosen == tooOld || chosen == untraceable) {
+		if cp.OnTooOld != nil && (chosen == tooOld || chosen == Untraceable) {
 			return cp.OnTooOld(l)
 		}
 	}

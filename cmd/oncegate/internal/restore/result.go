@@ -92,12 +92,12 @@ func (r *Result) addLacking(req Request, hasLetter map[string]bool) {
 }
 
 // addLeftOut counts a letter that is not put back.
-func (r *Result) addLeftOut(req Request, c *chooser, chosen choice, l *Letter, m message) {
+func (r *Result) addLeftOut(req Request, c *chooser, chosen Verdict, l *Letter, m message) {
 	switch chosen {
 	case overtaken:
 		r.Overtaken++
 		fallthrough
-	case known:
+	case Again:
 		r.Known++
 		if c.isRespelt(m) {
 			r.Respelt++
@@ -114,9 +114,9 @@ func (r *Result) addLeftOut(req Request, c *chooser, chosen choice, l *Letter, m
 		r.Undecided++
 	case settled:
 		r.Settled++
-	case outdated:
+	case Outdated:
 		r.Outdated++
-	case untraceable:
+	case Untraceable:
 		r.Untraceable++
 	case tooOld:
 		r.TooOld++

@@ -14,13 +14,23 @@ type Verdict uint8
 const (
 	Stored      Verdict = iota // the topic has a message that equals it under the rule
 	Missing                    // a conflict that Writer.PutBack would put back
-	Again                      // it equals an earlier letter that is Missing
+	Again                      // it equals an earlier letter that is Missing. The chooser says this of Stored letters, too
 	Outdated                   // a conflict that stays out, since its record key may have a later value
 	Expired                    // its original is below the start of the log
 	Untraceable                // a conflict that may have been put back, and deleted since
 	Lost                       // Kafka has lost its original
 	Unknown                    // it can't be compared or put back for another reason
+
+	// The chooser has these, too, since a Result counts them. A review gives one of the above instead; see forReview.
+
+	overtaken // it is Again, and a message that was sent before it is put back
+	orphaned  // only conflicts are put back, and its original is not known to be in the topic
+	tooOld    // it is old, and its original is not known to be in the topic
+	settled   // a decision keeps it out
+	undecided // it is a conflict that waits for a decision
 )
+
+func (v Verdict) lacksOriginal() bool { return v == orphaned || v == tooOld || v == Untraceable }
 
 // Reviewed says what a review has seen.
 type Reviewed struct {
@@ -75,7 +85,7 @@ func (cp *comparison) review(ctx context.Context, part *audit.Topic, each func(*
 		case !cp.hasPartition(l):
 			return each(l, Unknown)
 		}
-		return each(l, cp.verdictOf(l, c.choose(m)))
+		return each(l, cp.forReview(l, c.choose(m)))
 	})
 	if err != nil {
 		return err
@@ -84,19 +94,18 @@ func (cp *comparison) review(ctx context.Context, part *audit.Topic, each func(*
 	return err
 }
 
-// verdictOf returns the verdict on a letter that equals no message of the topic.
-func (req Request) verdictOf(l *Letter, chosen choice) Verdict {
+// forReview takes the chooser's verdict on a letter that equals no message of the topic. If the chooser has found no way to put
+// the letter back, forReview says why, as far as the fate of its original tells.
+func (req Request) forReview(l *Letter, v Verdict) Verdict {
 	switch {
-	case chosen == restored:
-		return Missing
-	case chosen == known, chosen == overtaken:
+	case v == Missing, v == Again, v == Outdated:
+		return v
+	case v == overtaken:
 		return Again
-	case chosen == outdated:
-		return Outdated
 	case l.IsLost:
 		return Lost
-	case chosen == untraceable:
-		return Untraceable
+	case v == Untraceable:
+		return v
 	case req.isExpired(l):
 		return Expired
 	}
