@@ -20,7 +20,7 @@ var topicCodecs = map[string]kgo.CompressionCodecType{
 func (b *Batch) Dated(now int64, compression string) ([]byte, error) {
 	codec, isNamed := topicCodecs[compression]
 	if !isNamed {
-		codec = b.codec()
+		codec = codecOf(b.header.Attributes)
 	}
 	taken := make(map[int64]bool)
 	for i := range b.records {

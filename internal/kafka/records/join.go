@@ -3,7 +3,6 @@ package records
 import (
 	"encoding/binary"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -49,13 +48,13 @@ func join(room []byte, batches [][]byte, limit int) (_ []byte, fewer int) {
 		if out == nil {
 			return nil, max(1, n)
 		}
-		if joined.Attributes&7 == 0 {
-			joined.Attributes |= h.Attributes & 7
+		if joined.Attributes&codecBits == 0 {
+			joined.Attributes |= h.Attributes & codecBits
 		}
 		joined.NumRecords += h.RecordCount
 		joined.MaxTimestamp = max(joined.MaxTimestamp, h.MaxTimestamp)
 	}
-	if codec := kgo.CompressionCodecType(joined.Attributes & 7); codec != 0 {
+	if codec := codecOf(joined.Attributes); codec != 0 {
 		packed, err := compress(out[wire.BatchHeaderLen:], codec)
 		if err != nil {
 			return nil, 1
@@ -74,7 +73,7 @@ func join(room []byte, batches [][]byte, limit int) (_ []byte, fewer int) {
 // appendMoved appends the records of a batch, with their timestamps and offsets counted from an earlier base. It
 // returns nil if they are damaged, or if out would have more than limit bytes.
 func appendMoved(out []byte, h *wire.BatchHeader, raw []byte, time int64, offset int32, limit int) []byte {
-	if codec := kgo.CompressionCodecType(h.Attributes & 7); codec != 0 {
+	if codec := codecOf(h.Attributes); codec != 0 {
 		inflating <- struct{}{}
 		defer func() { <-inflating }()
 		var err error

@@ -1,8 +1,6 @@
 package records
 
 import (
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
@@ -14,7 +12,7 @@ func IsKeyless(batch []byte) bool {
 		return false
 	}
 	raw := batch[wire.BatchHeaderLen:]
-	if codec := kgo.CompressionCodecType(h.Attributes & 7); codec != 0 {
+	if codec := codecOf(h.Attributes); codec != 0 {
 		inflating <- struct{}{}
 		defer func() { <-inflating }()
 		var err error

@@ -108,7 +108,7 @@ func open(h wire.BatchHeader, b []byte) (*Batch, error) {
 // load decompresses the records, and splits them.
 func (b *Batch) load() (err error) {
 	h, raw := &b.header, b.encoded
-	if codec := kgo.CompressionCodecType(h.Attributes & 7); codec != 0 {
+	if codec := codecOf(h.Attributes); codec != 0 {
 		raw, b.room, err = inflateInRoom(raw, codec, h.RecordCount)
 		if err != nil {
 			return fmt.Errorf("the records can't be decompressed: %w", err)
@@ -311,11 +311,14 @@ func (b *Batch) Subset(keep func(i int) bool) ([]byte, error) {
 	if len(kept) == 0 {
 		return nil, errors.New("no record of the batch is kept")
 	}
-	return b.encode(kept, b.timestamp(kept[0]), b.codec()) // the time of a record that is left out would look like a date; see dated.go
+	return b.encode(kept, b.timestamp(kept[0]), codecOf(b.header.Attributes)) // the time of a record that is left out would look like a date; see dated.go
 }
 
-func (b *Batch) codec() kgo.CompressionCodecType {
-	return kgo.CompressionCodecType(b.header.Attributes & 7)
+// codecBits are the bits of a batch's attributes that name its compression.
+const codecBits = 7
+
+func codecOf(attributes int16) kgo.CompressionCodecType {
+	return kgo.CompressionCodecType(attributes & codecBits)
 }
 
 func (b *Batch) timestamp(i int) int64 { return b.header.BaseTimestamp + b.records[i].timestampDelta }
