@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/sorting"
 	"github.com/oncegate/oncegate/upstream/internal/dial"
@@ -171,7 +172,7 @@ const (
 func (c *Cluster) Run(ctx context.Context) {
 	defer c.close()
 	defer context.AfterFunc(ctx, c.end)()
-	backoff, gap, periodic := firstBackoff, minGap, false
+	pause, gap, periodic := firstBackoff, minGap, false
 	for ctx.Err() == nil {
 		err := c.refreshMetadata()
 		if ctx.Err() != nil {
@@ -180,14 +181,14 @@ func (c *Cluster) Run(ctx context.Context) {
 		c.recordResult(err)
 		if err != nil {
 			// Refresh does not shorten this wait, since every failure calls it.
-			sleep(ctx, backoff/2+c.cfg.Jitter(backoff/2))
-			backoff = min(2*backoff, maxBackoff)
+			backoff.Sleep(ctx, pause/2+c.cfg.Jitter(pause/2))
+			pause = min(2*pause, maxBackoff)
 			continue
 		}
 		if periodic {
 			c.links.trim(1)
 		}
-		backoff = firstBackoff
+		pause = firstBackoff
 		refreshed := time.Now()
 		// The time is random, so that sidecars that were started together don't always ask
 		// together.
@@ -201,7 +202,7 @@ func (c *Cluster) Run(ctx context.Context) {
 			if quiet > maxGap {
 				gap = minGap
 			}
-			sleep(ctx, max(minGap, gap-quiet))
+			backoff.Sleep(ctx, max(minGap, gap-quiet))
 			gap, periodic = min(2*gap, maxGap), false
 		}
 		timer.Stop()
@@ -209,15 +210,6 @@ func (c *Cluster) Run(ctx context.Context) {
 		case <-c.refresh:
 		default:
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/kafka/leaders"
 	"github.com/oncegate/oncegate/test/kit/fake"
 )
@@ -23,7 +24,7 @@ func withFormerLeader(t *testing.T, connecting time.Duration) (c *Cluster, forme
 		if addr != current {
 			return fake.Dial(t)(ctx, former)
 		}
-		sleep(ctx, connecting)
+		backoff.Sleep(ctx, connecting)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}

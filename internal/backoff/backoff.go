@@ -22,7 +22,12 @@ func (p *Pauses) Wait(ctx context.Context, deadline time.Time) bool {
 	if !deadline.IsZero() && time.Now().Add(p.last).After(deadline) {
 		return false
 	}
-	timer := time.NewTimer(p.last)
+	return Sleep(ctx, p.last)
+}
+
+// Sleep pauses for d. It returns false if ctx ends meanwhile.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.C:

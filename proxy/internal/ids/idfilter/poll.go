@@ -1,6 +1,10 @@
 package idfilter
 
-import "time"
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/internal/backoff"
+)
 
 // The pauses of a job that waits double from firstPoll to longestPoll.
 const (
@@ -10,12 +14,7 @@ const (
 
 // sleep pauses a job that waits. It returns false if the job's context ends meanwhile.
 func (j *job) sleep(pause time.Duration) bool {
-	select {
-	case <-time.After(pause + j.offset()):
-		return true
-	case <-j.ctx.Done():
-		return false
-	}
+	return backoff.Sleep(j.ctx, pause+j.offset())
 }
 
 // offset keeps the timers of jobs apart. In the simulation, timers that end at the same moment fire in a random order,
