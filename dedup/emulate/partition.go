@@ -96,7 +96,7 @@ type producer struct {
 	stored   []stored // the newest batches of this epoch, oldest first
 	next     *Batch   // a batch that is known to be absent; while stored is empty, no batch may overtake it
 	doubt    *doubt
-	deferred *doubt // its search was given up during another batch's turn; it resumes with its retry
+	deferred *doubt // its search was given up while another batch was handled; it resumes with its retry
 	// elsewhere is set while the log may hold batches that another process has written.
 	elsewhere bool
 	used      int64

@@ -15,8 +15,8 @@ func (s *Session) Unconfirmed() (n int) {
 	return n
 }
 
-// Spare returns for how many batches memory is kept. The caller must hold the lock of Client().Conn.
-func (s *Session) Spare() (n int) {
+// KeptBatches returns for how many batches memory is kept. The caller must hold the lock of Client().Conn.
+func (s *Session) KeptBatches() (n int) {
 	for _, free := range s.free {
 		n += cap(free.Batches)
 	}

@@ -295,7 +295,7 @@ func TestIdleConnectionHoldsLittle(t *testing.T) {
 	}
 	Expect(t, "answers", len(c.Produce(ProduceRequest(9, -1, batches...))), len(batches))
 	Eventually(t, "the request is let go", func() bool { return r.Memory.Used() == 0 })
-	if n := r.Sum(func(s *Session) int { return s.Spare() }); n > 2*relay.KeptPartitions {
+	if n := r.Sum(func(s *Session) int { return s.KeptBatches() }); n > 2*relay.KeptPartitions {
 		t.Errorf("an idle connection keeps memory for %d batches", n)
 	}
 }

@@ -60,7 +60,7 @@ func (w *Writer[T, R]) EndFilter(outcomeOf func(*Part[T]) Outcome, limit int, no
 }
 
 // A client may be at its limit of requests in flight, and send the next as soon as it has a response. If these miss the
-// next batch, two groups of parts take turns, and each takes two round trips. So the writer lingers for them.
+// next batch, two groups of parts alternate, and each takes two round trips. So the writer lingers for them.
 const (
 	minLingerTrip = 4 * millisecond
 	shortLinger   = 2 * millisecond
