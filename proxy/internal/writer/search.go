@@ -148,7 +148,7 @@ func (s *Set) searched(w *Writer, all []wanted, found []kafkalog.Found, err erro
 		}
 	case hasMoved(err):
 		s.seek(w, step.Failure(wire.NotLeaderOrFollower), false, s.cfg.Clock.Now())
-	case kafkalog.IsFinal(err), errors.Is(err, kafkalog.ErrTooMuch), w.resendsWithoutSearch(err):
+	case kafkalog.IsFinal(err), errors.Is(err, kafkalog.ErrTooMuch), w.givesUpSearch(err):
 		s.client.Log().Debug("can't search the log", zap.Error(err))
 		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !s.client.SASLPassthrough.Load() { // marks are of no use now
 			s.client.Topics.NoteReadable(w.Topic, false)

@@ -40,8 +40,8 @@ func findBriefly(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (
 	return kafkalog.Found{}, err
 }
 
-// resendsWithoutSearch reports whether a batch goes again after its search has failed, although another search might succeed.
-func (w *Writer) resendsWithoutSearch(err error) bool {
+// givesUpSearch reports whether a batch goes again after its search has failed, although another search might succeed.
+func (w *Writer) givesUpSearch(err error) bool {
 	if !w.core.IsSearchBeforeResend() {
 		return false
 	}
