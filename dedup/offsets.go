@@ -1,6 +1,6 @@
 package dedup
 
-import "github.com/oncegate/oncegate/internal/kafka/sequence"
+import "github.com/oncegate/oncegate/dedup/sequence"
 
 // The base offsets of a window's batches lie near each other in the log. So a window keeps one
 // base, and only the distances from it. That saves 16 MB for a million windows.

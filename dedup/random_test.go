@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/oncegate/oncegate/internal/kafka/sequence"
+	"github.com/oncegate/oncegate/dedup/sequence"
 )
 
 // Long random walks through a larger world: several producers, more batches, cuts, errors,

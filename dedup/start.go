@@ -3,8 +3,8 @@ package dedup
 import (
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/kafka/produceerr"
-	"github.com/oncegate/oncegate/internal/kafka/sequence"
+	"github.com/oncegate/oncegate/dedup/produceerr"
+	"github.com/oncegate/oncegate/dedup/sequence"
 )
 
 // start is what the table knows of a producer that begins on a partition. The broker may know

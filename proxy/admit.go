@@ -18,9 +18,9 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/socket/peer"
-	"github.com/oncegate/oncegate/proxy/internal/conn/budget"
-	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
-	"github.com/oncegate/oncegate/proxy/internal/conn/relay"
+	"github.com/oncegate/oncegate/proxy/conn/budget"
+	"github.com/oncegate/oncegate/proxy/conn/endpoint"
+	"github.com/oncegate/oncegate/proxy/conn/relay"
 )
 
 // accepted takes over a new connection from a listener. It does not block.

@@ -7,8 +7,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
-	"github.com/oncegate/oncegate/proxy/internal/report/notices"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/report/notices"
 )
 
 func TestNoticeOfForgottenIDs(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/report/stopwatch"
+	"github.com/oncegate/oncegate/proxy/report/stopwatch"
 	"github.com/oncegate/oncegate/proxy/stats"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )

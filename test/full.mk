@@ -109,8 +109,8 @@ differential: ## sends random histories to real Kafka, directly and through Once
 	$(GO) test ./test/differential -count=1 -v -timeout 60m -parallel 5 -batches $(BATCHES)
 
 modelcheck: ## checks every state of small worlds in the cores, and that planted bugs are found
-	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/kafka/resolver ./proxy/internal/writer/core -count=1 -v -timeout 60m -run 'TestModelCheck' -full
-	$(GO) test ./internal/ids/replay -count=1 -v -run TestModelCheck
+	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./dedup/resolver ./proxy/writer/core -count=1 -v -timeout 60m -run 'TestModelCheck' -full
+	$(GO) test ./dedup/replay -count=1 -v -run TestModelCheck
 
 recipes: tools ## the recipes of docs/recipes.md: kills Debezium, rsyslog, Spring and others while they send, beside controls; updates the table of results
 	@python3 -c 'import ensurepip' 2>/dev/null || test/install.sh ensurepip=python3-venv

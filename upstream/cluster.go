@@ -14,8 +14,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/internal/sorting"
-	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // Broker is a broker as Kafka's metadata describes it.
@@ -260,7 +259,7 @@ func (c *Cluster) refreshMetadata() error {
 
 // setBrokers sorts brokers and remembers them. It reports whether the list has changed.
 func (c *Cluster) setBrokers(brokers []Broker) (changed bool) {
-	sorting.Sort(brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortStableFunc(brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	c.mu.Lock()
 	changed = !slices.Equal(brokers, c.brokers)
 	c.brokers = brokers

@@ -19,7 +19,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/secured"
 	"github.com/oncegate/oncegate/test/kit/wait"
-	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // Tests that depend on times run in a bubble (fake.InBubble). The others have no limit that a slow

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // First connects to one of the addresses, starting at the index from. If an address fails or is slow,

@@ -13,7 +13,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/leaders"
-	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // NoteLeaders records the leaders of a watched topic, from a Metadata response that the caller has received.

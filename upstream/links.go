@@ -15,7 +15,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/versions"
 	"github.com/oncegate/oncegate/internal/socket/pool"
-	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // link is one of Oncegate's own connections to a broker. Only one goroutine uses it at a time.

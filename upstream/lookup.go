@@ -14,7 +14,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/leaders"
 	"github.com/oncegate/oncegate/internal/recent"
-	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // This file finds the leaders for dead letters, for filling, and for all other reading of logs. Package leaders decides.

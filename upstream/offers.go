@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/versions"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // maxOffers limits the addresses in offers.

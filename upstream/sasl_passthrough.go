@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/upstream/internal/dial"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // If the brokers ask for SASL and Oncegate has no credentials, clients log in to the brokers

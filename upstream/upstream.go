@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/upstream/internal/dial"
-	"github.com/oncegate/oncegate/upstream/internal/sasl"
+	"github.com/oncegate/oncegate/upstream/dial"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // Config says how to reach the Kafka cluster.

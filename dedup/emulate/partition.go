@@ -3,7 +3,7 @@ package emulate
 import (
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/kafka/sequence"
+	"github.com/oncegate/oncegate/dedup/sequence"
 )
 
 // Batch identifies a batch by its producer and its sequence numbers. Last may be less than First: after

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/dedup/produceerr"
 	"github.com/oncegate/oncegate/test/kit/model"
 )
 

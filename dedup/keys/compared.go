@@ -1,6 +1,6 @@
 package keys
 
-import "github.com/oncegate/oncegate/internal/ids/compared"
+import "github.com/oncegate/oncegate/dedup/compared"
 
 // A rule may compare only some parts of a record. Its LongSum is then a compared.Digest, and its Sum is 0. A release that knows
 // no such digests takes the Sum of 0 for unknown content.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/ids/compared"
+	"github.com/oncegate/oncegate/dedup/compared"
 )
 
 // An id was stored twice before there was a rule. The content of each copy is its offset.

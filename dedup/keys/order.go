@@ -1,6 +1,6 @@
 package keys
 
-import "github.com/oncegate/oncegate/internal/kafka/sequence"
+import "github.com/oncegate/oncegate/dedup/sequence"
 
 // Producer identifies a client's producer id in one partition.
 type Producer struct {

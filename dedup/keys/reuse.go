@@ -1,6 +1,6 @@
 package keys
 
-import "github.com/oncegate/oncegate/internal/kafka/sequence"
+import "github.com/oncegate/oncegate/dedup/sequence"
 
 // If ids are only in memory, a kill loses them, and also the slots of the batches in flight. Then the
 // retry of an idempotent producer would be stored twice, although Kafka alone would recognise it. So

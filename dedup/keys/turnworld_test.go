@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/internal/ids/turn"
+	"github.com/oncegate/oncegate/dedup/turn"
 	"github.com/oncegate/oncegate/test/kit/tier"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/ids/turn"
-	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/dedup/produceerr"
+	"github.com/oncegate/oncegate/dedup/turn"
 	"github.com/oncegate/oncegate/test/kit/model"
 )
 

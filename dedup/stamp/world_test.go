@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/dedup/produceerr"
 	"github.com/oncegate/oncegate/test/kit/model"
 )
 

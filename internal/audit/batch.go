@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafka/sequence"
+	"github.com/oncegate/oncegate/dedup/sequence"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/oncegate/oncegate/internal/kafka/sequence"
+	"github.com/oncegate/oncegate/dedup/sequence"
 	"github.com/oncegate/oncegate/test/kit/raw"
 )
 

@@ -9,7 +9,6 @@ import (
 	"text/tabwriter"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // FaultKind says what is wrong with a record.
@@ -149,7 +148,7 @@ func (r *Report) addTimes(f Fault, times int64) {
 }
 
 func (r *Report) sort() {
-	sorting.Sort(r.Faults, func(a, b Fault) int {
+	slices.SortStableFunc(r.Faults, func(a, b Fault) int {
 		return cmp.Compare(slices.Index(FaultKinds, a.Kind), slices.Index(FaultKinds, b.Kind))
 	})
 }

@@ -3,10 +3,10 @@ package scan
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // FindingKind says what an auditor found.
@@ -107,7 +107,7 @@ func (f *findings) add(x Finding) {
 }
 
 func (f *findings) first(kept []Finding) []Finding {
-	sorting.Sort(kept, func(a, b Finding) int {
+	slices.SortStableFunc(kept, func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 	})
 	return kept[:min(len(kept), f.keep)]

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/oncegate/oncegate/dedup/sequence"
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/kafka/sequence"
-	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // maxUnseen limits the gaps that are remembered for one producer, epoch and
@@ -209,7 +208,7 @@ func (s *sequenceCheck) addOverlap(m *mark, from, to int64) {
 func (s *sequenceCheck) listRecords(m *mark, from, to int64) {
 	earlier := slices.Clone(s.recent[:min(s.batches, len(s.recent))])
 	earlier = slices.DeleteFunc(earlier, func(r stored) bool { return r.to <= from || to <= r.from })
-	sorting.Sort(earlier, func(a, b stored) int { return cmp.Compare(a.offset, b.offset) })
+	slices.SortStableFunc(earlier, func(a, b stored) int { return cmp.Compare(a.offset, b.offset) })
 	for sequence := from; sequence < to; sequence++ {
 		if i := s.firstUnseen(sequence); i < len(s.unseen) && s.unseen[i].from <= sequence {
 			continue

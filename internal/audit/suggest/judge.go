@@ -9,7 +9,6 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
-	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 const (
@@ -38,7 +37,7 @@ func Judge(s *Sample, window time.Duration) *Advice {
 	j := newJudge(s)
 	j.trySingles()
 	j.tryPairs()
-	sorting.Sort(j.fit, j.better)
+	slices.SortStableFunc(j.fit, j.better)
 	if len(j.fit) == 0 {
 		j.tryWithContent()
 	}
@@ -56,7 +55,7 @@ func newJudge(s *Sample) *judge {
 		j.withValue += number(!r.Tombstone)
 	}
 	j.contents = len(contents)
-	sorting.Sort(j.byTime, func(a, b row) int { return cmp.Compare(a.time, b.time) })
+	slices.SortStableFunc(j.byTime, func(a, b row) int { return cmp.Compare(a.time, b.time) })
 	return j
 }
 
@@ -76,7 +75,7 @@ func (j *judge) choose(limit int, matches func(*field) bool, by func(*field) rol
 			chosen = append(chosen, f)
 		}
 	}
-	sorting.Sort(chosen, func(a, b *field) int { return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(b.Rows, a.Rows)) })
+	slices.SortStableFunc(chosen, func(a, b *field) int { return cmp.Or(cmp.Compare(by(b), by(a)), cmp.Compare(b.Rows, a.Rows)) })
 	return chosen[:min(len(chosen), limit)]
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/match"
-	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // Table holds what is known about some records. The zero value is an empty table.
@@ -205,7 +204,7 @@ func (t *Table) scopeOf(r *identity.Record) uint64 {
 		fields = append(fields, append([]byte{}, r.Key...))
 	}
 	marks := slices.DeleteFunc(slices.Clone(r.Headers), func(h identity.Header) bool { return !t.Deliveries.Has(string(h.Name)) })
-	sorting.Sort(marks, func(a, b identity.Header) int { return bytes.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(marks, func(a, b identity.Header) int { return bytes.Compare(a.Name, b.Name) })
 	for _, h := range marks {
 		fields = append(fields, h.Name, append([]byte{}, h.Value...))
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
-	"github.com/oncegate/oncegate/internal/kafka/resolver"
+	"github.com/oncegate/oncegate/dedup/resolver"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/test/kit/batches"
 )

@@ -10,8 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/dedup/resolver"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog/lockstep"
-	"github.com/oncegate/oncegate/internal/kafka/resolver"
 )
 
 // merging is a client's connection whose requests are merged.

@@ -15,7 +15,6 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
-	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // This file reads the originals of a sample.
@@ -77,7 +76,7 @@ func (s *Study) newExamination(ctx context.Context, sample *counts.Sample, pace 
 	}
 	// A record without an id was skipped by its sequence number, as Kafka would have done.
 	e.pairs = slices.DeleteFunc(e.pairs, func(p *pair) bool { return len(p.id) == 0 })
-	sorting.Sort(e.pairs, func(a, b *pair) int {
+	slices.SortStableFunc(e.pairs, func(a, b *pair) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 	})
 	return e, nil

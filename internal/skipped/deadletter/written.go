@@ -3,8 +3,8 @@ package deadletter
 import (
 	"maps"
 
+	"github.com/oncegate/oncegate/dedup/produceerr"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
-	"github.com/oncegate/oncegate/internal/kafka/produceerr"
 )
 
 // Written counts the messages that a producer has sent.

@@ -9,7 +9,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/internal/ids/replay"
+	"github.com/oncegate/oncegate/dedup/replay"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/wait"
 )

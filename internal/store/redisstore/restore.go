@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // This file gives a master the ids of the near cache that it has lost.
@@ -217,7 +216,7 @@ func (s *backend) layoutOf(ctx context.Context, conn *redis.Conn) (string, error
 	if err != nil { // an unknown layout is like no other
 		return time.Now().String(), ignoreIf(err, isAnswer(err))
 	}
-	sorting.Sort(ranges, func(a, b redis.ClusterSlot) int { return cmp.Compare(a.Start, b.Start) })
+	slices.SortStableFunc(ranges, func(a, b redis.ClusterSlot) int { return cmp.Compare(a.Start, b.Start) })
 	var layout []byte
 	masters := make(map[string]int) // numbered by their lowest slots
 	for _, slots := range ranges {

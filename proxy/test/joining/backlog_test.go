@@ -19,7 +19,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/produce/step"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/batches"
 )

@@ -16,7 +16,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/topics"
+	"github.com/oncegate/oncegate/proxy/produce/topics"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/audited"
 	"github.com/oncegate/oncegate/test/kit/fake"

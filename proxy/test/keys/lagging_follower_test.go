@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/retries/receipts"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/batches"
 	"github.com/oncegate/oncegate/test/kit/redis"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/redis"

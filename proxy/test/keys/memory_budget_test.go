@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/idfilter"
+	"github.com/oncegate/oncegate/proxy/ids/idfilter"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/audited"
 	"github.com/oncegate/oncegate/test/kit/batches"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 

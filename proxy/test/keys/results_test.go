@@ -11,7 +11,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/stats"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/proxy/test/steptest"

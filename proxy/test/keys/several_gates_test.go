@@ -7,7 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tier"

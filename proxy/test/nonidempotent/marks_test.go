@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/produce/ask"
+	"github.com/oncegate/oncegate/proxy/produce/ask"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/tap"

@@ -11,13 +11,13 @@ import (
 
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/internal/conn/budget"
-	"github.com/oncegate/oncegate/proxy/internal/conn/endpoint"
-	"github.com/oncegate/oncegate/proxy/internal/conn/listen"
-	"github.com/oncegate/oncegate/proxy/internal/conn/relay"
-	"github.com/oncegate/oncegate/proxy/internal/ids/idtable"
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
-	"github.com/oncegate/oncegate/proxy/internal/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/conn/budget"
+	"github.com/oncegate/oncegate/proxy/conn/endpoint"
+	"github.com/oncegate/oncegate/proxy/conn/listen"
+	"github.com/oncegate/oncegate/proxy/conn/relay"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/retries/receipts"
 )
 
 // Parts are the unexported parts of a proxy. Tests wait for their states, and move their time on.

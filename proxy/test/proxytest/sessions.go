@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/socket/peer"
-	"github.com/oncegate/oncegate/proxy/internal/conn/relay"
-	"github.com/oncegate/oncegate/proxy/internal/produce/step"
+	"github.com/oncegate/oncegate/proxy/conn/relay"
+	"github.com/oncegate/oncegate/proxy/produce/step"
 )
 
 // Session opens a session up. Tests wait for its states and hold its locks, to force an order of events.

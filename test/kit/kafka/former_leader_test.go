@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafka/produceerr"
+	"github.com/oncegate/oncegate/dedup/produceerr"
 	"github.com/oncegate/oncegate/test/kit/batches"
 )
 

@@ -1,6 +1,6 @@
 package model
 
-import "github.com/oncegate/oncegate/internal/kafka/produceerr"
+import "github.com/oncegate/oncegate/dedup/produceerr"
 
 // LateErrors returns the errors that a broker may give after it has appended a batch. It is written
 // from Kafka's DelayedProduce and ReplicaManager, not from package produceerr.

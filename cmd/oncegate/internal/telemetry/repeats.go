@@ -9,7 +9,6 @@ import (
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/skipped/conflicts"
-	"github.com/oncegate/oncegate/internal/sorting"
 )
 
 // Sampled says how a sample of a rule's repeats compares with their originals.
@@ -42,7 +41,7 @@ func addSampled(rules []Rule, found map[counts.RuleTopic]conflicts.Repeats) {
 // differingRepeats returns a sign for each topic whose repeats may be messages of their own.
 func differingRepeats(v *scene, found map[counts.RuleTopic]conflicts.Repeats) (all []sign) {
 	byName := func(a, b counts.RuleTopic) int { return strings.Compare(a.Topic+" "+a.Rule, b.Topic+" "+b.Rule) }
-	for _, of := range sorting.Sorted(maps.Keys(found), byName) {
+	for _, of := range slices.SortedStableFunc(maps.Keys(found), byName) {
 		r := found[of]
 		if r.Marked == 0 {
 			continue

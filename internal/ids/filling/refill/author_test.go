@@ -3,8 +3,8 @@ package refill
 import (
 	"testing"
 
+	"github.com/oncegate/oncegate/dedup/compared"
 	"github.com/oncegate/oncegate/dedup/keys"
-	"github.com/oncegate/oncegate/internal/ids/compared"
 )
 
 func TestWhatARecordDoesToItsEntry(t *testing.T) {

@@ -3,8 +3,8 @@ package outbox
 import (
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/kafka/produceerr"
-	"github.com/oncegate/oncegate/internal/kafka/sequence"
+	"github.com/oncegate/oncegate/dedup/produceerr"
+	"github.com/oncegate/oncegate/dedup/sequence"
 )
 
 // maxRefusals is how often a batch is sent again after a retriable error that no election ends, such as NOT_ENOUGH_REPLICAS.

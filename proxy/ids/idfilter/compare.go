@@ -1,0 +1,46 @@
+package idfilter
+
+import (
+	"strings"
+	"sync/atomic"
+
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/proxy/report/notices"
+)
+
+// A part of compare= that no record has is equal in all of them. So a misspelt name would hide conflicts.
+
+// minComparedRecords is how many records must lack a part before there is a notice.
+const minComparedRecords = 20
+
+// comparison is a topic with its rule's compare=.
+type comparison struct{ topic, parts string }
+
+// comparedSoFar describes the records with an id that a comparison has seen.
+type comparedSoFar struct {
+	records atomic.Int64
+	found   atomic.Uint32 // an identity.PartSet
+}
+
+// noticeUnseenParts gives a notice while none of a topic's records has had one of the compared parts. got was read with id.
+func (rep *reporter) noticeUnseenParts(id *records.Identity, got *records.Keyed) {
+	if id.Compare == "" || id.Compare == identity.Content || got.Declared == 0 {
+		return
+	}
+	key := comparison{id.Topic, id.Compare}
+	entry, isKnown := rep.cfg.comparisons.Load(key)
+	if !isKnown {
+		entry, _ = rep.cfg.comparisons.LoadOrStore(key, new(comparedSoFar))
+	}
+	soFar := entry.(*comparedSoFar)
+	found := identity.PartSet(soFar.found.Or(uint32(got.Compared))) | got.Compared
+	count := soFar.records.Add(int64(got.Declared))
+	parts, _ := identity.Of(id.Compare) // ReadKeys has parsed it
+	if unseen := parts.Without(found); len(unseen) > 0 && count >= minComparedRecords {
+		n := notices.Notice{Kind: notice.ComparedPartUnseen}
+		n.Topic, n.Detail = id.Topic, strings.Join(unseen, ", ")
+		rep.client.Notice(n)
+	}
+}

@@ -1,0 +1,57 @@
+package idfilter
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/report/notices"
+)
+
+// registryFailures holds what all connections know about failures of the Schema Registry.
+type registryFailures struct {
+	logged      notices.Once
+	pausedUntil atomic.Int64 // before this time of Clock.Now, readObservedIDs does not wait for the registry
+}
+
+// noticeNoSchema gives a notice that the ids of a batch can't be read because its schema is not available.
+func (rep *reporter) noticeNoSchema(topic string, err error) {
+	rep.noticeRule(topic, notice.RuleNeedsRegistry)
+	isFirst := rep.cfg.registry.logged.ForName(topic)
+	if isFirst {
+		notice.NoSchema.Log(rep.client.Log(), zap.String("topic", topic), zap.Error(err))
+	}
+}
+
+// Observing must not slow producers down. So a response waits for the registry for observeTimeout at most. After
+// such a timeout, no response waits for it during observePause.
+const (
+	observeTimeout = time.Second
+	observePause   = 30 * time.Second
+)
+
+// readObservedIDs returns the ids of a stored batch whose rule only observes. If the registry does not answer, it
+// counts the records as unchecked, and ok is false.
+func (rep *reporter) readObservedIDs(part *wire.ProducePartition, decoded *records.Batch, id *records.Identity) (got records.Keyed, ok bool) {
+	got, err := decoded.ReadKeys(idtable.NoWait, id)
+	if errors.Is(err, context.Canceled) && rep.cfg.Clock.Now() >= rep.cfg.registry.pausedUntil.Load() {
+		ctx, cancel := context.WithTimeout(rep.client.Ctx, observeTimeout)
+		defer cancel()
+		got, err = decoded.ReadKeys(ctx, id)
+		if ctx.Err() == context.DeadlineExceeded {
+			rep.cfg.registry.pausedUntil.Store(rep.cfg.Clock.Now() + int64(observePause))
+		}
+	}
+	if err != nil {
+		rep.cfg.Stats.KeysUnchecked.Add(uint64(part.Batch.RecordCount))
+		rep.noticeNoSchema(rep.topicOf(part), err)
+	}
+	return got, err == nil
+}

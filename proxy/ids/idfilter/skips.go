@@ -1,0 +1,168 @@
+package idfilter
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/oncegate/oncegate/dedup/compared"
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/ids/fields"
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/printable"
+	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/report/notices"
+)
+
+// This file looks for signs that a skipped message was meant. It decides nothing.
+
+// checkSkipped looks at the records of an acknowledged batch that were not written.
+func (rep *reporter) checkSkipped(kb *idtable.Batch, written []bool) {
+	var hasRepeats, hasUncompared bool
+	for r := range kb.Verdict.Repeats() {
+		if own := &kb.Records[r.Index]; !written[r.Index] && !r.Conflicts {
+			hasRepeats = true
+			hasUncompared = hasUncompared || isUncompared(own, r.Original)
+		}
+	}
+	skipped := func(yield func(keys.Repeat) bool) {
+		for r := range kb.Verdict.Repeats() {
+			if r.Original.Offset < 0 { // the original may be in this batch, whose offset is known now
+				r.Original = rep.cfg.Keys.RepeatOf(kb, r.Index).Original
+			}
+			if !written[r.Index] && !yield(r) {
+				return
+			}
+		}
+	}
+	if hasRepeats {
+		rep.sample(&kb.Origin, kb.Raw, skipped, false)
+	}
+	if kb.Verdict.Changed > 0 {
+		rep.sample(&kb.Origin, kb.Raw, skipped, true)
+	}
+	if hasUncompared && !kb.Rule.KeepsConflicts { // otherwise they are open conflicts
+		rep.client.Notice(notices.Notice{Kind: notice.RepeatUncompared, Topic: kb.Topic})
+	}
+	counters := slices.DeleteFunc(slices.Clone(kb.RetryCounters), func(c records.Counter) bool { return written[c.Record] })
+	if len(counters) == 0 {
+		return
+	}
+	if decoded, err := records.Open(kb.Raw); err == nil {
+		defer decoded.Release()
+		rep.noticeCounters(decoded, &kb.Identity, counters)
+	}
+}
+
+// countDeleted counts the skipped records whose originals lie before the start of their logs, as far as that is known.
+func (rep *reporter) countDeleted(kb *idtable.Batch, written []bool) {
+	var deleted int32
+	var start int64
+	at := topics.Partition{Topic: kb.Producer.Topic, Index: -1}
+	for r := range kb.Verdict.Repeats() {
+		if written[r.Index] || r.Conflicts || r.Original.Offset < 0 {
+			continue
+		}
+		if r.Original.Partition != at.Index {
+			at.Index = r.Original.Partition
+			rep.client.Topics.WithLog(at, func(l *topics.Log) { start = l.Start })
+		}
+		if r.Original.Offset < start {
+			deleted++
+		}
+	}
+	if deleted > 0 {
+		rep.client.CountException(counts.Deleted, []byte(kb.Topic), kb.TopicID, deleted)
+	}
+}
+
+// isUncompared reports whether a record's rule compares exactly, and its original has no digest of the same parts.
+func isUncompared(r *keys.Record, original keys.Place) bool {
+	return r.LongSum != keys.LongSum{} && compared.CoverageOf(r.Sum, r.LongSum) != compared.CoverageOf(original.Sum, original.LongSum)
+}
+
+// checkObserved is checkSkipped for a rule that only observes. raw and decoded are the same batch.
+func (rep *reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *records.Batch, id *records.Identity, repeats []keys.Repeat) {
+	for _, conflicts := range []bool{false, true} {
+		if slices.ContainsFunc(repeats, func(r keys.Repeat) bool { return r.Conflicts == conflicts }) {
+			rep.sample(of, raw, slices.Values(repeats), conflicts)
+		}
+	}
+	rep.noticeCounters(decoded, id, slices.DeleteFunc(decoded.Counters(id), func(c records.Counter) bool {
+		_, isRepeat := slices.BinarySearchFunc(repeats, c.Record, func(r keys.Repeat, i int) int { return r.Index - i })
+		return !isRepeat
+	}))
+}
+
+// sample offers a batch's conflicts, or its other repeats, to the status page. That finds out how they differ.
+func (rep *reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[keys.Repeat], conflicts bool) {
+	to := &rep.client.Counts().RepeatSamples
+	if conflicts {
+		to = &rep.client.Counts().ConflictSamples
+	}
+	to.Offer(raw, func() counts.Sample {
+		name := of.Rule.Name()
+		s := counts.Sample{TopicID: of.TopicID, Identity: name.Kind + name.Rest, Compare: of.Rule.Compare, IsObserved: of.Rule.Observe}
+		s.Rule, s.Topic = rep.cfg.Stats.Rules.Of(name).Name, of.Topic
+		for r := range skipped {
+			if r.Conflicts == conflicts {
+				s.Skips = append(s.Skips, counts.Skip{Record: r.Index, Partition: r.Original.Partition, Offset: r.Original.Offset})
+			}
+		}
+		return s
+	})
+}
+
+// noticeCounters gives a notice about the headers that look like retry counters, on records whose ids are stored already.
+func (rep *reporter) noticeCounters(batch *records.Batch, id *records.Identity, counters []records.Counter) {
+	var rec identity.Record
+	var last []identity.Header
+	for _, c := range counters {
+		if !batch.Record(c.Record, &rec) || slices.EqualFunc(rec.Headers, last, haveOneName) {
+			continue
+		}
+		last = append(last[:0], rec.Headers...)
+		n := notices.Notice{Kind: notice.RetryCounter, Topic: id.Topic, Detail: c.Header, Remedy: noCounterAdvice}
+		if counter, others := candidateHeaders(&rec, id); counter != "" {
+			n.Detail, n.Remedy = counter, counterAdvice(others)
+		}
+		rep.client.Notice(n)
+	}
+}
+
+const noCounterAdvice = "a time or a random id must not be part of the id; unless these are true repeats, " +
+	"count the attempts in the header oncegate-again (docs/reference/rules.md#what-may-join-an-id)"
+
+func haveOneName(a, b identity.Header) bool { return string(a.Name) == string(b.Name) }
+
+// candidateHeaders returns the headers that a user might add to a record's id. A time, a trace or a random id is none of them:
+// with it, each true repeat would be stored.
+func candidateHeaders(rec *identity.Record, id *records.Identity) (counter string, others []string) {
+	for _, h := range rec.Headers {
+		switch name := string(h.Name); {
+		case name == counter, records.IsInID(id, name), fields.IsNoise(h, rec.Timestamp):
+		case counter == "" && records.CountsRetries(name, h.Value):
+			counter = name
+		default:
+			others = append(others, fields.Short(printable.Text(name)))
+		}
+	}
+	slices.Sort(others)
+	return counter, slices.Compact(others)
+}
+
+// counterAdvice names a repeat's other headers. A counter alone may not be enough, and once it is in the id, this notice ends.
+func counterAdvice(others []string) string {
+	const maxNamed = 30
+	if len(others) == 0 {
+		return ""
+	}
+	if len(others) > maxNamed {
+		others = append(others[:maxNamed], "…")
+	}
+	return notice.RetryCounter.Remedy + "; with it, add any that names a consumer group; the other headers are: " + strings.Join(others, ", ")
+}

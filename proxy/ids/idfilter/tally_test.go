@@ -1,0 +1,36 @@
+package idfilter
+
+import (
+	"testing"
+	"time"
+
+	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/test/steptest"
+)
+
+func TestCountingAllocatesNothing(t *testing.T) {
+	w := steptest.NewWorld(t)
+	k, err := idtable.New(idtable.Config{Rules: []idtable.Rule{{Topics: steptest.Topic, By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20})
+	steptest.Expect(t, "error", err, nil)
+	t.Cleanup(k.Close)
+	c, s := w.Connect(), new(Step)
+	s.Init(&Config{Common: w.Common, Keys: k}, c.Client, &c.View, &c.Ask, nil, nil)
+	p := c.Read(steptest.Plain("1=a 2=b 1=other x"))
+	kb := s.newBatch(idtable.Origin{Topic: steptest.Topic, TopicID: steptest.TopicID, Rule: k.Rules().Of(steptest.Topic), Producer: keys.Producer{ID: -1}})
+	_, err = s.readBatch(p, 0, kb)
+	steptest.Expect(t, "error", err, nil)
+	s.store.Prepare(t.Context(), []*idtable.Batch{kb}, nil)
+	k.SubmitIfCompared(kb, nil)
+	k.NoteIDsStored(kb, 40)
+	count := func() {
+		kb.Verdict.Claim.Slot.First++
+		s.report.noticeLacking(&c.View.Partitions[0], kb.Rule, kb.WithoutID)
+		s.report.countAcknowledged(kb)
+	}
+	for range 20_000 { // until the warnings are given, and the tables have their size
+		count()
+	}
+	steptest.Expect(t, "allocations", testing.AllocsPerRun(100, count), 0)
+}
