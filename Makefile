@@ -19,7 +19,7 @@ SUITES = ./test/hostile ./test/differential ./test/security $(ACCESSORIES) \
 WITHOUT_RACE := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/kafka/wire ./internal/kafka/records ./internal/config ./internal/config/certs
 
 # The packages that have tests with a suffix. A test in levels_test.go fails if one is missing.
-COMPUTING := ./dedup/... ./internal/config ./internal/config/certs ./dedup/replay ./dedup/resolver ./proxy/writer/core
+COMPUTING := ./dedup/... ./internal/config ./internal/config/certs ./proxy/writer/core
 ON_EMBEDDED := ./proxy ./proxy/test/... ./proxy/conn/relay ./cmd/oncegate/internal/restore ./internal/config/credentials ./internal/store/redisstore
 ON_KAFKA := ./test/e2e ./test/security ./cmd/oncegate/internal/cli ./cmd/oncegate/internal/auditing ./internal/audit/scan ./upstream
 # These run one at a time: on a busy machine, clients give up on answers that they have received.

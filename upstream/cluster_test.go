@@ -20,6 +20,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/secured"
 	"github.com/oncegate/oncegate/test/kit/wait"
 	"github.com/oncegate/oncegate/upstream/dial"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // Tests that depend on times run in a bubble (fake.InBubble). The others have no limit that a slow
@@ -135,7 +136,7 @@ func TestRefusedCredentialsAreLoggedOnce(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "password")
 		writeFile(t, file, "wrong")
 		cfg, logs := configFor(t, addr)
-		cfg.SASL = SASL{Mechanism: ScramSHA256, User: user, Password: SecretFile(file)}
+		cfg.SASL = sasl.Config{Mechanism: sasl.ScramSHA256, User: user, Password: sasl.SecretFile(file)}
 		c := run(t, cfg)
 		eventually(t, "a reason", func() bool { return strings.Contains(c.Err().Error(), "SASL SCRAM-SHA-256") })
 		time.Sleep(10 * maxBackoff) // for some more attempts

@@ -9,8 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
+	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 func TestTLS(t *testing.T) {
@@ -24,7 +26,7 @@ func TestTLS(t *testing.T) {
 	cert, key := ca.Issue(t, "client", time.Now().Add(time.Hour))
 
 	cfg, _ := configFor(t, addr)
-	cfg.TLS = &TLS{CAFile: ca.CAFile(), CertFile: cert, KeyFile: key, ServerName: "kafka.test"}
+	cfg.TLS = &certs.Files{CAFile: ca.CAFile(), CertFile: cert, KeyFile: key, ServerName: "kafka.test"}
 	if err := cfg.Check(); err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +43,7 @@ func TestTLS(t *testing.T) {
 
 	// With TLS 1.3, a client is refused only after the handshake. So Dial succeeds, and
 	// learning the brokers fails.
-	cfg.TLS = &TLS{CAFile: ca.CAFile()}
+	cfg.TLS = &certs.Files{CAFile: ca.CAFile()}
 	cluster := NewCluster(cfg, NewDialer(cfg))
 	defer cluster.close()
 	if err := cluster.refreshMetadata(); err == nil || !strings.Contains(err.Error(), "UPSTREAM_TLS_CERT_FILE") {
@@ -52,8 +54,8 @@ func TestTLS(t *testing.T) {
 func TestCheckReportsEverything(t *testing.T) {
 	t.Parallel()
 	cfg, _ := configFor(t)
-	cfg.TLS = &TLS{CAFile: "/nowhere/ca.pem", CertFile: "/nowhere/cert.pem"}
-	cfg.SASL = SASL{Mechanism: ScramSHA256}
+	cfg.TLS = &certs.Files{CAFile: "/nowhere/ca.pem", CertFile: "/nowhere/cert.pem"}
+	cfg.SASL = sasl.Config{Mechanism: sasl.ScramSHA256}
 	err := cfg.Check()
 	if err == nil {
 		t.Fatal("nothing reported")

@@ -9,9 +9,6 @@ import (
 	"github.com/oncegate/oncegate/upstream/dial"
 )
 
-// ErrNotCommitted means that a batch can't be read yet.
-var ErrNotCommitted = kafkalog.ErrNotCommitted
-
 // IsTemporary reports whether a search has failed for a temporary reason, such as a broker's restart.
 // Such a search proves nothing, however often it fails.
 func IsTemporary(err error) bool {
@@ -21,9 +18,6 @@ func IsTemporary(err error) bool {
 	}
 	return kafkalog.IsTemporary(err)
 }
-
-// IsFinal reports whether a broker has refused a request with an error that is not retriable.
-func IsFinal(err error) bool { return kafkalog.IsFinal(err) }
 
 // MayPass reports whether reading a log may succeed at the next attempt, after it has failed with err.
 func MayPass(err error) bool {

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // Idempotence says who checks the sequences of producers.
@@ -58,7 +59,7 @@ func (d *Dialer) askIdempotence(ctx context.Context, addr string) (Idempotence, 
 	}
 	switch {
 	case !offers(kmsg.Produce):
-		return 0, &DialError{Addr: addr, Step: StepRequest, Err: errors.New("this address is not a broker; perhaps it is a controller: name only brokers in UPSTREAM_BROKERS")}
+		return 0, &dial.Error{Addr: addr, Step: dial.StepRequest, Err: errors.New("this address is not a broker; perhaps it is a controller: name only brokers in UPSTREAM_BROKERS")}
 	case !offers(kmsg.InitProducerID):
 		return ByOncegate, nil
 	}

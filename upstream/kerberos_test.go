@@ -7,6 +7,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/secured"
 	"github.com/oncegate/oncegate/test/kit/tier"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // Oncegate can log in to a real broker by Kerberos.
@@ -17,19 +18,19 @@ func TestRealKerberos_Slow(t *testing.T) {
 	k.AddUser("bob", secret)
 	cluster := secured.Start(t, secured.NewAuthority(t), secured.Options{Brokers: 1, KDC: k})
 	addr := cluster.Addrs(secured.Kerberos)[0]
-	kerberos := Kerberos{Service: "kafka", Realm: secured.Realm, ConfigFile: k.ConfigFile()}
+	kerberos := sasl.Kerberos{Service: "kafka", Realm: secured.Realm, ConfigFile: k.ConfigFile()}
 	withKeytab := kerberos
 	withKeytab.KeytabFile = client
 	for _, c := range []struct {
 		name  string
-		sasl  SASL
+		sasl  sasl.Config
 		fault string
 	}{
-		{"keytab", SASL{Mechanism: GSSAPI, User: user, Kerberos: withKeytab}, ""},
-		{"password", SASL{Mechanism: GSSAPI, User: "bob", Password: FixedSecret(secret), Kerberos: kerberos}, ""},
-		{"wrong password", SASL{Mechanism: GSSAPI, User: "bob", Password: FixedSecret("wrong-one"), Kerberos: kerberos}, "check UPSTREAM_SASL_USER"},
-		{"unknown user", SASL{Mechanism: GSSAPI, User: "carol", Password: FixedSecret("wrong-one"), Kerberos: kerberos}, "CLIENT_NOT_FOUND: check UPSTREAM_SASL_USER"},
-		{"another mechanism", SASL{Mechanism: Plain, User: user, Password: FixedSecret("wrong-one")}, "one that it offers: GSSAPI"},
+		{"keytab", sasl.Config{Mechanism: sasl.GSSAPI, User: user, Kerberos: withKeytab}, ""},
+		{"password", sasl.Config{Mechanism: sasl.GSSAPI, User: "bob", Password: sasl.FixedSecret(secret), Kerberos: kerberos}, ""},
+		{"wrong password", sasl.Config{Mechanism: sasl.GSSAPI, User: "bob", Password: sasl.FixedSecret("wrong-one"), Kerberos: kerberos}, "check UPSTREAM_SASL_USER"},
+		{"unknown user", sasl.Config{Mechanism: sasl.GSSAPI, User: "carol", Password: sasl.FixedSecret("wrong-one"), Kerberos: kerberos}, "CLIENT_NOT_FOUND: check UPSTREAM_SASL_USER"},
+		{"another mechanism", sasl.Config{Mechanism: sasl.Plain, User: user, Password: sasl.FixedSecret("wrong-one")}, "one that it offers: GSSAPI"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg, _ := configFor(t, addr)

@@ -140,7 +140,7 @@ func (c *Cluster) open(ctx context.Context, addr string) (*link, error) {
 		return nil, err
 	}
 	l := &link{conn: conn, addr: addr, cfg: &c.cfg, forget: func() {}}
-	if limited, ok := conn.(*Session); ok {
+	if limited, ok := conn.(*dial.Session); ok {
 		l.conn = limited.Conn
 		l.loginEnds(limited.Ends)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // Kafka stores a SCRAM password as it is given. Some tools normalise it before.
@@ -26,9 +27,9 @@ func TestSCRAMPasswordsInBothForms(t *testing.T) {
 		{"m²", "m3", false},
 		{"m2", "m²", false},
 	} {
-		addr := fake.Start(t, kfake.EnableSASL(), kfake.Superuser(string(ScramSHA512), user, c.stored)).ListenAddrs()[0]
+		addr := fake.Start(t, kfake.EnableSASL(), kfake.Superuser(string(sasl.ScramSHA512), user, c.stored)).ListenAddrs()[0]
 		cfg, _ := configFor(t, addr)
-		cfg.SASL = SASL{Mechanism: ScramSHA512, User: user, Password: FixedSecret(c.given)}
+		cfg.SASL = sasl.Config{Mechanism: sasl.ScramSHA512, User: user, Password: sasl.FixedSecret(c.given)}
 		dialer := NewDialer(cfg)
 		for range 2 {
 			if _, err := connect(t, dialer, addr); (err == nil) != c.works {
@@ -46,7 +47,7 @@ func TestDoubtfulSecrets(t *testing.T) {
 		sent <- string(req.SASLAuthBytes)
 		resp.ErrorCode = wire.SASLAuthenticationFailed
 	})
-	refused := func(login SASL, secret, want string) {
+	refused := func(login sasl.Config, secret, want string) {
 		t.Helper()
 		cfg, _ := configFor(t, refusing)
 		cfg.SASL = login
@@ -69,13 +70,13 @@ func TestDoubtfulSecrets(t *testing.T) {
 		`{hush"$<=>';`: "check UPSTREAM_SASL_USER",
 		`org.apache.kafka.common.security.plain.PlainLoginModule required username="u" password="hush";`: "JAAS line",
 	} {
-		refused(SASL{Mechanism: Plain, User: user, Password: FixedSecret(password)}, password, want)
+		refused(sasl.Config{Mechanism: sasl.Plain, User: user, Password: sasl.FixedSecret(password)}, password, want)
 	}
 	file := filepath.Join(t.TempDir(), "token")
 	for token, want := range map[string]string{"{\n \"access_token\": \"hush\"\n}": "the token is a whole JSON document", "Bearer hush": "the word Bearer"} {
 		writeFile(t, file, token)
-		refused(SASL{Mechanism: OAuthBearer, Token: TokenFromFile(file)}, token, want)
-		refused(SASL{Mechanism: OAuthBearer, Token: TokenFromCommand("cat " + file)}, "", strings.TrimPrefix(want, "the token "))
+		refused(sasl.Config{Mechanism: sasl.OAuthBearer, Token: sasl.TokenFromFile(file)}, token, want)
+		refused(sasl.Config{Mechanism: sasl.OAuthBearer, Token: sasl.TokenFromCommand("cat " + file)}, "", strings.TrimPrefix(want, "the token "))
 	}
 }
 
@@ -84,7 +85,7 @@ func TestFormsOfASecretsFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	for _, text := range []string{"a b ", "a b \r\n", "\ufeffa b \n", "\xff\xfea\x00 \x00b\x00 \x00\r\x00\n\x00"} {
 		writeFile(t, file, text)
-		if got, err := SecretFile(file)(); got != "a b " {
+		if got, err := sasl.SecretFile(file)(); got != "a b " {
 			t.Errorf("%q gives %q, %v", text, got, err)
 		}
 	}

@@ -16,9 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/secured"
+	"github.com/oncegate/oncegate/upstream/dial"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 const (
@@ -29,7 +32,7 @@ const (
 func saslKafka(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 	t.Helper()
 	opts = append(opts, kfake.EnableSASL())
-	for _, m := range []Mechanism{Plain, ScramSHA256, ScramSHA512} {
+	for _, m := range []sasl.Mechanism{sasl.Plain, sasl.ScramSHA256, sasl.ScramSHA512} {
 		opts = append(opts, kfake.Superuser(string(m), user, secret))
 	}
 	return fake.Start(t, opts...)
@@ -41,10 +44,10 @@ func TestSASL(t *testing.T) {
 	ca := secured.NewAuthority(t)
 	plain := saslKafka(t).ListenAddrs()[0]
 	tlsAddr := saslKafka(t, kfake.TLS(ca.Server(t))).ListenAddrs()[0]
-	for _, m := range []Mechanism{Plain, ScramSHA256, ScramSHA512} {
+	for _, m := range []sasl.Mechanism{sasl.Plain, sasl.ScramSHA256, sasl.ScramSHA512} {
 		t.Run(string(m), func(t *testing.T) {
 			cfg, _ := configFor(t, plain)
-			cfg.SASL = SASL{Mechanism: m, User: user, Password: FixedSecret(secret)}
+			cfg.SASL = sasl.Config{Mechanism: m, User: user, Password: sasl.FixedSecret(secret)}
 			conn, err := connect(t, NewDialer(cfg), plain)
 			if err != nil {
 				t.Fatal(err)
@@ -55,7 +58,7 @@ func TestSASL(t *testing.T) {
 			if n := fake.BrokersOver(t, conn); n != 1 {
 				t.Errorf("%d brokers", n)
 			}
-			cfg.TLS = &TLS{CAFile: ca.CAFile()}
+			cfg.TLS = &certs.Files{CAFile: ca.CAFile()}
 			conn, err = connect(t, NewDialer(cfg), tlsAddr)
 			if err != nil {
 				t.Fatal(err)
@@ -83,31 +86,31 @@ func TestSASLErrors(t *testing.T) {
 		resp.ErrorCode = wire.SASLAuthenticationFailed
 		resp.ErrorMessage = kmsg.StringPtr("no, not with " + string(bytes.ReplaceAll(req.SASLAuthBytes, []byte{0}, []byte{' '})))
 	})
-	password := func(m Mechanism, pass string) SASL {
-		return SASL{Mechanism: m, User: user, Password: FixedSecret(pass)}
+	password := func(m sasl.Mechanism, pass string) sasl.Config {
+		return sasl.Config{Mechanism: m, User: user, Password: sasl.FixedSecret(pass)}
 	}
 	for _, c := range []struct {
 		name, addr string
-		sasl       SASL
+		sasl       sasl.Config
 		says       []string
 	}{
-		{"PLAIN, closed", kafka.ListenAddrs()[0], password(Plain, wrong), []string{"closed the connection while authenticating", "UPSTREAM_SASL_USER"}},
-		{"SCRAM, closed", kafka.ListenAddrs()[0], password(ScramSHA256, wrong), []string{"closed the connection while authenticating"}},
-		{"refused", refusing, password(Plain, wrong), []string{"refuses the credentials", "no, not with", "[redacted]"}},
-		{"token refused", refusing, SASL{Mechanism: OAuthBearer, Token: TokenFromCommand("echo " + wrong)}, []string{"refuses the credentials", "audience"}},
-		{"not offered", plainOnly, password(ScramSHA512, wrong), []string{"does not offer", "UPSTREAM_SASL_MECHANISM", "PLAIN, GSSAPI"}},
-		{"no SASL there", withoutSASL, password(Plain, wrong), []string{"asks for no SASL"}},
-		{"no password", kafka.ListenAddrs()[0], SASL{Mechanism: Plain, User: user}, []string{"UPSTREAM_SASL_PASSWORD_FILE"}},
-		{"password file gone", kafka.ListenAddrs()[0], SASL{Mechanism: Plain, User: user, Password: SecretFile("/nowhere/password")}, []string{"/nowhere/password"}},
-		{"no token", kafka.ListenAddrs()[0], SASL{Mechanism: OAuthBearer, Token: TokenFromFile("/nowhere/token")}, []string{"/nowhere/token"}},
-		{"unknown mechanism", kafka.ListenAddrs()[0], SASL{Mechanism: "DIGEST-MD5"}, []string{"SCRAM-SHA-512"}},
+		{"PLAIN, closed", kafka.ListenAddrs()[0], password(sasl.Plain, wrong), []string{"closed the connection while authenticating", "UPSTREAM_SASL_USER"}},
+		{"SCRAM, closed", kafka.ListenAddrs()[0], password(sasl.ScramSHA256, wrong), []string{"closed the connection while authenticating"}},
+		{"refused", refusing, password(sasl.Plain, wrong), []string{"refuses the credentials", "no, not with", "[redacted]"}},
+		{"token refused", refusing, sasl.Config{Mechanism: sasl.OAuthBearer, Token: sasl.TokenFromCommand("echo " + wrong)}, []string{"refuses the credentials", "audience"}},
+		{"not offered", plainOnly, password(sasl.ScramSHA512, wrong), []string{"does not offer", "UPSTREAM_SASL_MECHANISM", "PLAIN, GSSAPI"}},
+		{"no SASL there", withoutSASL, password(sasl.Plain, wrong), []string{"asks for no SASL"}},
+		{"no password", kafka.ListenAddrs()[0], sasl.Config{Mechanism: sasl.Plain, User: user}, []string{"UPSTREAM_SASL_PASSWORD_FILE"}},
+		{"password file gone", kafka.ListenAddrs()[0], sasl.Config{Mechanism: sasl.Plain, User: user, Password: sasl.SecretFile("/nowhere/password")}, []string{"/nowhere/password"}},
+		{"no token", kafka.ListenAddrs()[0], sasl.Config{Mechanism: sasl.OAuthBearer, Token: sasl.TokenFromFile("/nowhere/token")}, []string{"/nowhere/token"}},
+		{"unknown mechanism", kafka.ListenAddrs()[0], sasl.Config{Mechanism: "DIGEST-MD5"}, []string{"SCRAM-SHA-512"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cfg, logs := configFor(t, c.addr)
 			cfg.SASL = c.sasl
 			_, err := connect(t, NewDialer(cfg), c.addr)
-			var e *DialError
-			if !errors.As(err, &e) || e.Step != StepSASL || e.Mechanism != c.sasl.Mechanism {
+			var e *dial.Error
+			if !errors.As(err, &e) || e.Step != dial.StepSASL || e.Mechanism != c.sasl.Mechanism {
 				t.Fatalf("got %v", err)
 			}
 			cluster := NewCluster(cfg, NewDialer(cfg))
@@ -170,7 +173,7 @@ func TestPasswordFileIsRotated(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	writeFile(t, file, "old\n")
 	cfg, _ := configFor(t, addr)
-	cfg.SASL = SASL{Mechanism: ScramSHA512, User: user, Password: SecretFile(file)}
+	cfg.SASL = sasl.Config{Mechanism: sasl.ScramSHA512, User: user, Password: sasl.SecretFile(file)}
 	d := NewDialer(cfg)
 	cluster := NewCluster(cfg, d)
 	defer cluster.close()
@@ -202,15 +205,15 @@ func TestSessionLifetime(t *testing.T) {
 	const lifetime = time.Hour
 	k := saslKafka(t, sessionsLast(lifetime))
 	addr := k.ListenAddrs()[0]
-	for _, m := range []Mechanism{Plain, ScramSHA256} {
+	for _, m := range []sasl.Mechanism{sasl.Plain, sasl.ScramSHA256} {
 		cfg, _ := configFor(t, addr)
-		cfg.SASL = SASL{Mechanism: m, User: user, Password: FixedSecret(secret)}
+		cfg.SASL = sasl.Config{Mechanism: m, User: user, Password: sasl.FixedSecret(secret)}
 		before := time.Now()
 		conn, err := connect(t, NewDialer(cfg), addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, ok := conn.(*Session)
+		s, ok := conn.(*dial.Session)
 		if !ok {
 			t.Fatalf("%s: Dial returned a %T", m, conn)
 		}
@@ -234,7 +237,7 @@ func TestLinksOutliveTheirSessions(t *testing.T) {
 		const lifetime = time.Minute
 		k := saslKafka(t, sessionsLast(lifetime))
 		cfg, _ := configFor(t, k.ListenAddrs()...)
-		cfg.SASL = SASL{Mechanism: Plain, User: user, Password: FixedSecret(secret)}
+		cfg.SASL = sasl.Config{Mechanism: sasl.Plain, User: user, Password: sasl.FixedSecret(secret)}
 		var logins atomic.Int32
 		k.ControlKey(int16(kmsg.SASLAuthenticate), func(kmsg.Request) (kmsg.Response, error, bool) {
 			k.KeepControl()
@@ -270,7 +273,7 @@ func TestOAuthBearer(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "token")
 		writeFile(t, file, "token-1\n")
 		cfg, _ := configFor(t, addr)
-		cfg.SASL = SASL{Mechanism: OAuthBearer, Token: TokenFromFile(file), Extensions: map[string]string{"logicalCluster": "lkc-1"}}
+		cfg.SASL = sasl.Config{Mechanism: sasl.OAuthBearer, Token: sasl.TokenFromFile(file), Extensions: map[string]string{"logicalCluster": "lkc-1"}}
 		d := NewDialer(cfg)
 		for _, token := range []string{"token-1", "token-2"} {
 			writeFile(t, file, token+"\n")
@@ -282,7 +285,7 @@ func TestOAuthBearer(t *testing.T) {
 			if sent, want := <-got, "n,,\x01auth=Bearer "+token+"\x01logicalCluster=lkc-1\x01\x01"; sent != want {
 				t.Errorf("sent %q, want %q", sent, want)
 			}
-			if s, ok := conn.(*Session); !ok || time.Until(s.Ends) != time.Minute {
+			if s, ok := conn.(*dial.Session); !ok || time.Until(s.Ends) != time.Minute {
 				t.Errorf("got %#v", conn)
 			}
 			fake.BrokersOver(t, conn)
@@ -300,7 +303,7 @@ func TestRefusedTokenIsForgotten(t *testing.T) {
 	})
 	asked := 0
 	cfg, _ := configFor(t, addr)
-	cfg.SASL = SASL{Mechanism: OAuthBearer, Token: func(context.Context) (string, time.Time, error) {
+	cfg.SASL = sasl.Config{Mechanism: sasl.OAuthBearer, Token: func(context.Context) (string, time.Time, error) {
 		asked++
 		return fmt.Sprintf("token-%d", asked), time.Now().Add(time.Hour), nil
 	}}
@@ -326,17 +329,17 @@ func TestKerberosErrors(t *testing.T) {
 	conf := filepath.Join(dir, "krb5.conf")
 	writeFile(t, conf, "[libdefaults]\ndefault_realm = TEST\n[realms]\nTEST = {\n kdc = "+fake.UnusedAddr(t)+"\n}\n")
 	cfg, _ := configFor(t, addr)
-	cfg.SASL = SASL{Mechanism: GSSAPI, User: user, Password: FixedSecret(secret), Kerberos: Kerberos{Service: "kafka", Realm: "TEST", ConfigFile: conf}}
+	cfg.SASL = sasl.Config{Mechanism: sasl.GSSAPI, User: user, Password: sasl.FixedSecret(secret), Kerberos: sasl.Kerberos{Service: "kafka", Realm: "TEST", ConfigFile: conf}}
 	_, err := connect(t, NewDialer(cfg), addr)
-	var e *DialError
-	if !errors.As(err, &e) || e.Mechanism != GSSAPI || strings.Contains(err.Error(), secret) {
+	var e *dial.Error
+	if !errors.As(err, &e) || e.Mechanism != sasl.GSSAPI || strings.Contains(err.Error(), secret) {
 		t.Errorf("no Kerberos server: %v", err)
 	}
 	cfg.SASL.Kerberos.ConfigFile = filepath.Join(dir, "none.conf")
 	if _, err := connect(t, NewDialer(cfg), addr); err == nil || !strings.Contains(err.Error(), "none.conf") {
 		t.Errorf("no krb5.conf: %v", err)
 	}
-	cfg.SASL.Kerberos = Kerberos{Service: "kafka"}
+	cfg.SASL.Kerberos = sasl.Kerberos{Service: "kafka"}
 	if err := cfg.Check(); err == nil || !strings.Contains(err.Error(), "UPSTREAM_SASL_KERBEROS_REALM") {
 		t.Errorf("no realm: %v", err)
 	}

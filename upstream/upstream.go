@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/upstream/dial"
 	"github.com/oncegate/oncegate/upstream/sasl"
 )
@@ -18,8 +19,8 @@ type Config struct {
 	Brokers     []string      // bootstrap addresses, host:port
 	ClientID    string        // client.id of Oncegate's own requests
 	DialTimeout time.Duration // for one attempt, after its lookup: connecting, TLS and SASL together
-	TLS         *TLS          // nil for plaintext
-	SASL        SASL          // if empty, clients log in to the brokers themselves, through Oncegate
+	TLS         *certs.Files  // nil for plaintext
+	SASL        sasl.Config   // if empty, clients log in to the brokers themselves, through Oncegate
 	// RefreshInterval is how often Oncegate asks for the list of brokers and topics, if there
 	// is no other reason to ask.
 	RefreshInterval time.Duration

@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/versions"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // Endpoint is where a listener's connections lead: to one broker, or to any of the bootstrap
@@ -127,7 +128,7 @@ func (e *Endpoint) Dial(ctx context.Context) (conn net.Conn, ends time.Time, err
 // DialAhead calls Dial, and writes some requests without waiting for the cluster id. That saves a round trip. The
 // requests must be harmless, since several brokers may get them, also of another cluster.
 func (e *Endpoint) DialAhead(ctx context.Context, requests []byte) (conn net.Conn, ends time.Time, err error) {
-	dial := func(ctx context.Context, addr string) (net.Conn, error) {
+	connect := func(ctx context.Context, addr string) (net.Conn, error) {
 		conn, err := e.dialAddr(ctx, addr, requests)
 		if err != nil && ctx.Err() == nil {
 			e.kafka.OnFailure(addr)
@@ -136,11 +137,11 @@ func (e *Endpoint) DialAhead(ctx context.Context, requests []byte) (conn net.Con
 	}
 	switch addr := e.Addr(); {
 	case e.Node >= 0:
-		conn, err = dial(ctx, addr)
+		conn, err = connect(ctx, addr)
 	case e.Pinned.IsValid():
-		conn, err = dial(upstream.Pin(ctx, addr, e.Pinned), addr)
+		conn, err = connect(dial.Pin(ctx, addr, e.Pinned), addr)
 	default:
-		conn, err = e.dialAny(ctx, dial)
+		conn, err = e.dialAny(ctx, connect)
 	}
 	if ctx.Err() == nil {
 		e.kafka.NoteDial(err)
@@ -148,7 +149,7 @@ func (e *Endpoint) DialAhead(ctx context.Context, requests []byte) (conn net.Con
 	if err != nil {
 		return nil, ends, err
 	}
-	if limited, ok := conn.(*upstream.Session); ok {
+	if limited, ok := conn.(*dial.Session); ok {
 		return limited.Conn, limited.Ends, nil
 	}
 	return conn, ends, nil
@@ -226,7 +227,7 @@ func (c *followed) Read(b []byte) (int, error) {
 const slowBootstrap = 2 * time.Second
 
 // dialAny connects to a bootstrap address. If these fail or are slow, it also tries the other known brokers.
-func (e *Endpoint) dialAny(ctx context.Context, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
+func (e *Endpoint) dialAny(ctx context.Context, connect func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
 	const bootstrap = ""
 	all := []string{bootstrap}
 	for _, b := range e.kafka.Cluster.Brokers() {
@@ -241,8 +242,8 @@ func (e *Endpoint) dialAny(ctx context.Context, dial func(context.Context, strin
 	var failure error
 	conn, _, err := upstream.First(ctx, all, 0, func(ctx context.Context, addr string) (conn net.Conn, err error) {
 		if addr == bootstrap {
-			conn, failure = e.dialBootstrap(ctx, dial)
-			if errors.Is(failure, upstream.ErrOncegate) { // a wrong setting must show
+			conn, failure = e.dialBootstrap(ctx, connect)
+			if errors.Is(failure, dial.ErrOncegate) { // a wrong setting must show
 				giveUp()
 			}
 			if failure != nil {
@@ -252,7 +253,7 @@ func (e *Endpoint) dialAny(ctx context.Context, dial func(context.Context, strin
 		}
 		select {
 		case <-headStart.Done():
-			return dial(ctx, addr)
+			return connect(ctx, addr)
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -264,8 +265,8 @@ func (e *Endpoint) dialAny(ctx context.Context, dial func(context.Context, strin
 }
 
 // dialBootstrap connects to the first bootstrap address that answers. It begins with the one that worked last time.
-func (e *Endpoint) dialBootstrap(ctx context.Context, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
-	conn, n, err := upstream.First(ctx, e.kafka.Bootstrap, int(e.first.Load()), dial)
+func (e *Endpoint) dialBootstrap(ctx context.Context, connect func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
+	conn, n, err := upstream.First(ctx, e.kafka.Bootstrap, int(e.first.Load()), connect)
 	if err == nil {
 		e.first.Store(uint32(n))
 	}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // After an election, a client is usually connected to the new leader already, but a writer needs a connection of its own.
@@ -61,7 +61,7 @@ func (e *Endpoint) StandBy(ctx context.Context) {
 		return
 	}
 	age := standbyAge
-	if limited, ok := conn.(*upstream.Session); ok {
+	if limited, ok := conn.(*dial.Session); ok {
 		age = min(age, time.Until(limited.Ends)/2)
 	}
 	select {

@@ -16,6 +16,7 @@ import (
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy/conn/endpoint"
 	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // A redirected client connects to the broker's real address, and the kernel hands the connection to the
@@ -78,7 +79,7 @@ func (l *Listeners) Route(ctx context.Context, to netip.AddrPort) (*endpoint.End
 	}
 	routes, last := l.routes, l.routes[to]
 	l.mu.Unlock()
-	if last != nil && upstream.LeadsTo(ctx, last.Addr(), to) {
+	if last != nil && dial.LeadsTo(ctx, last.Addr(), to) {
 		return last, nil
 	}
 	e, err := l.search(ctx, to)
@@ -131,7 +132,7 @@ func leadingTo(ctx context.Context, all []*endpoint.Endpoint, to netip.AddrPort)
 	var resolving sync.WaitGroup
 	for i, e := range all {
 		resolving.Go(func() {
-			if !upstream.LeadsTo(ctx, e.Addr(), to) {
+			if !dial.LeadsTo(ctx, e.Addr(), to) {
 				all[i] = nil
 			}
 		})

@@ -19,6 +19,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/kafka"
 	"github.com/oncegate/oncegate/test/kit/tap"
 	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // mortalRig is a sidecar that reaches each broker through a switch.
@@ -27,7 +28,7 @@ type mortalRig struct {
 	brokers []*tap.Switch // by node id
 }
 
-func newMortalRig(t *testing.T, broker *kfake.Cluster, as upstream.SASL, change ...func(*proxy.Config)) *mortalRig {
+func newMortalRig(t *testing.T, broker *kfake.Cluster, as sasl.Config, change ...func(*proxy.Config)) *mortalRig {
 	t.Helper()
 	r, addrs, base := new(mortalRig), broker.ListenAddrs(), kafka.Ports(t, 9)
 	for i, addr := range addrs {
@@ -72,7 +73,7 @@ func refuses(addr string) bool {
 
 func TestAPortRefusesWhileItsBrokerIsDown(t *testing.T) {
 	t.Parallel()
-	r := newMortalRig(t, NewBroker(t, kfake.NumBrokers(3)), upstream.SASL{})
+	r := newMortalRig(t, NewBroker(t, kfake.NumBrokers(3)), sasl.Config{})
 	r.use(t, 1)
 	r.brokers[1].Off()
 	r.awaitTrouble(t, 1, true)
@@ -90,7 +91,7 @@ func TestAPortRefusesWhileItsBrokerIsDown(t *testing.T) {
 
 func TestTheBootstrapPortRefusesWhileAllBrokersAreDown(t *testing.T) {
 	t.Parallel()
-	r := newMortalRig(t, NewBroker(t, kfake.NumBrokers(3)), upstream.SASL{})
+	r := newMortalRig(t, NewBroker(t, kfake.NumBrokers(3)), sasl.Config{})
 	for _, b := range r.brokers { // before any client has come
 		b.Off()
 	}
@@ -110,7 +111,7 @@ func TestTheBootstrapPortRefusesWhileAllBrokersAreDown(t *testing.T) {
 
 func TestAPresentConnectionOutlastsTheRefusal(t *testing.T) {
 	t.Parallel()
-	r := newMortalRig(t, NewBroker(t), upstream.SASL{})
+	r := newMortalRig(t, NewBroker(t), sasl.Config{})
 	c := r.Dial(t)
 	c.WarmUp()
 	r.brokers[0].Off()
@@ -124,7 +125,7 @@ func TestAPresentConnectionOutlastsTheRefusal(t *testing.T) {
 
 func TestHealthyBrokersCostOneIdleConnectionIfUsed(t *testing.T) {
 	t.Parallel()
-	r := newMortalRig(t, NewBroker(t, kfake.NumBrokers(3)), upstream.SASL{})
+	r := newMortalRig(t, NewBroker(t, kfake.NumBrokers(3)), sasl.Config{})
 	for range 10 {
 		r.use(t, 1)
 	}
@@ -136,7 +137,7 @@ func TestHealthyBrokersCostOneIdleConnectionIfUsed(t *testing.T) {
 func TestAFailedLoginClosesNoPort(t *testing.T) {
 	t.Parallel()
 	broker := Guarded(t, kfake.Superuser("PLAIN", "oncegate", "secret"))
-	r := newMortalRig(t, broker, upstream.SASL{Mechanism: upstream.Plain, User: "oncegate", Password: upstream.FixedSecret("secret")})
+	r := newMortalRig(t, broker, sasl.Config{Mechanism: sasl.Plain, User: "oncegate", Password: sasl.FixedSecret("secret")})
 	var attempts atomic.Int32
 	broker.ControlKey(int16(kmsg.SASLAuthenticate), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		broker.KeepControl()
@@ -161,7 +162,7 @@ func asGateway(c *proxy.Config) {
 
 func TestAGatewaysPortRefusesWhileItsBrokerIsDown(t *testing.T) {
 	t.Parallel()
-	r := newMortalRig(t, NewBroker(t, kfake.NumBrokers(3)), upstream.SASL{}, asGateway)
+	r := newMortalRig(t, NewBroker(t, kfake.NumBrokers(3)), sasl.Config{}, asGateway)
 	r.use(t, 1)
 	r.brokers[1].Off()
 	Eventually(t, "the port refuses", func() bool { return refuses(r.addrOf(1)) })
@@ -177,7 +178,7 @@ func TestAGatewaysPortRefusesWhileItsBrokerIsDown(t *testing.T) {
 func TestAPortRefusesWhileAProxyHangsUpForItsBroker(t *testing.T) {
 	t.Parallel()
 	broker := NewBroker(t, kfake.NumBrokers(3), kfake.EnableSASL(), kfake.Superuser("PLAIN", "oncegate", "secret"))
-	r := newMortalRig(t, broker, upstream.SASL{Mechanism: upstream.Plain, User: "oncegate", Password: upstream.FixedSecret("secret")})
+	r := newMortalRig(t, broker, sasl.Config{Mechanism: sasl.Plain, User: "oncegate", Password: sasl.FixedSecret("secret")})
 	r.use(t, 1)
 	r.brokers[1].HangUp()
 	Eventually(t, "the port of a broker with an idle client refuses", func() bool { return refuses(r.addrOf(1)) })
@@ -210,7 +211,7 @@ func TestSomePortsNeverRefuse(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := newMortalRig(t, NewBroker(t), upstream.SASL{}, change)
+			r := newMortalRig(t, NewBroker(t), sasl.Config{}, change)
 			c := r.DialAs(t, r.Bootstrap(), "unlucky")
 			r.brokers[0].Off()
 			c.Send(kmsg.NewPtrApiVersionsRequest())
@@ -224,7 +225,7 @@ func TestSomePortsNeverRefuse(t *testing.T) {
 // Clients log in themselves, so Oncegate knows no broker yet.
 func TestSparePortsNeverRefuse(t *testing.T) {
 	t.Parallel()
-	r := newMortalRig(t, Guarded(t, kfake.Superuser("PLAIN", "shop", "secret")), upstream.SASL{})
+	r := newMortalRig(t, Guarded(t, kfake.Superuser("PLAIN", "shop", "secret")), sasl.Config{})
 	c := r.Dial(t)
 	r.brokers[0].Off()
 	c.Send(kmsg.NewPtrApiVersionsRequest())

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
-	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // ownRig is a rig whose proxy logs in to the broker as a superuser.
@@ -21,7 +21,7 @@ func ownRig(t *testing.T, change ...func(*proxy.Config)) *Rig {
 func ownRigAs(t *testing.T, user kfake.Opt, change ...func(*proxy.Config)) *Rig {
 	t.Helper()
 	broker := NewBroker(t, kfake.EnableSASL(), kfake.EnableACLs(), user)
-	as := upstream.SASL{Mechanism: upstream.Plain, User: "oncegate", Password: upstream.FixedSecret("secret")}
+	as := sasl.Config{Mechanism: sasl.Plain, User: "oncegate", Password: sasl.FixedSecret("secret")}
 	return NewRigAs(t, as, broker, broker.ListenAddrs(), change...)
 }
 

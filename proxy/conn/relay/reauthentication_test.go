@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
@@ -194,7 +195,7 @@ func TestRenewalWithoutAcksEnds(t *testing.T) {
 					io.Copy(server, secured)
 					peer.linger(t, client)
 				})}
-				c.Dialer = upstream.NewDialer(upstream.Config{TLS: &upstream.TLS{CAFile: ca}, DialTimeout: time.Minute, Log: c.Log})
+				c.Dialer = upstream.NewDialer(upstream.Config{TLS: &certs.Files{CAFile: ca}, DialTimeout: time.Minute, Log: c.Log})
 				c.GiveUp = peer.giveUp
 			})
 			r.BrokerAddr = r.Addr().String()

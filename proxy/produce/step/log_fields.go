@@ -6,7 +6,6 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/produce/topics"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // A success has a log start offset and a log append time. The broker's response may be for a second copy that the client
@@ -63,7 +62,7 @@ func (c *Client) ReadAppendTime(ctx context.Context, log *kafkalog.Reader, at to
 		clock = topics.CreateTime
 	}
 	c.Topics.WithLog(at, func(l *topics.Log) {
-		l.Hidden = upstream.IsFinal(err)
+		l.Hidden = kafkalog.IsFinal(err)
 		if l.Clock == topics.UnknownClock {
 			l.Clock = clock
 		}

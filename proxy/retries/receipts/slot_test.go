@@ -10,14 +10,13 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // While brokers restart, clients retry quickly, and every search fails. Oncegate must not give up
 // on a copy for that, or its retry would be stored again.
 func TestSearchesThatFail(t *testing.T) {
 	for failure, givesUp := range map[error]bool{
-		upstream.ErrNotCommitted:       false,
+		kafkalog.ErrNotCommitted:       false,
 		sarama.ErrLeaderNotAvailable:   false,
 		errors.New("the log is wrong"): true,
 	} {

@@ -15,7 +15,6 @@ import (
 	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/produce/topics"
 	"github.com/oncegate/oncegate/proxy/report/notices"
-	"github.com/oncegate/oncegate/upstream"
 )
 
 // On a compacted topic, the log decides whether a record with a record key is left out; see stamp.Tail. The
@@ -67,7 +66,7 @@ func (s *Step) askTail(i int, tail *stamp.Tail) error {
 	policy := stamp.Untold
 	compacts, isKnown, err := log.Compacts(s.client.Ctx)
 	switch {
-	case err != nil && !upstream.IsFinal(err):
+	case err != nil && !kafkalog.IsFinal(err):
 		return err
 	case compacts:
 		policy = stamp.Compacts
@@ -76,7 +75,7 @@ func (s *Step) askTail(i int, tail *stamp.Tail) error {
 		return nil
 	}
 	end, err := log.End(s.client.Ctx)
-	if upstream.IsFinal(err) {
+	if kafkalog.IsFinal(err) {
 		end, err = math.MaxInt64, nil
 	}
 	tail.Asked(policy, end)
@@ -95,10 +94,10 @@ func (s *Step) readTail(i int, tail *stamp.Tail, batch []stamp.Record, from int6
 	} else {
 		err = s.cfg.Receipts.ReadTail(s.client.Ctx, &kafkalog.Reader{Ask: log.Ask, Topic: log.Topic, Index: log.Index}, tail, batch, from)
 	}
-	if upstream.IsFinal(err) {
+	if kafkalog.IsFinal(err) {
 		var start int64
 		start, err = log.Start(s.client.Ctx)
-		if upstream.IsFinal(err) {
+		if kafkalog.IsFinal(err) {
 			err = nil
 		}
 		tail.Forbid(start)

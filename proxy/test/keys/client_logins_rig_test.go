@@ -14,7 +14,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/redis"
-	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // loginsRig has no login of its own, and a rule by the header "id". Its clients reach the first of two
@@ -169,7 +169,7 @@ func (r loginsRig) count(key kmsg.Key) *atomic.Int32 {
 
 // newRigAs returns another proxy before the first broker, with a login of its own.
 func (r loginsRig) newRigAs(user string) *Rig {
-	other := NewRigAs(r.t, upstream.SASL{Mechanism: upstream.Plain, User: user, Password: upstream.FixedSecret("secret")}, r.Broker, r.Broker.ListenAddrs()[:1], ByHeader,
+	other := NewRigAs(r.t, sasl.Config{Mechanism: sasl.Plain, User: user, Password: sasl.FixedSecret("secret")}, r.Broker, r.Broker.ListenAddrs()[:1], ByHeader,
 		withPrecaution(idtable.PrecautionOff)) // these users lack DESCRIBE_CONFIGS
 	other.BrokerAddr = other.Addr().String()
 	return other

@@ -13,27 +13,28 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
+	"github.com/oncegate/oncegate/proxy/ids/lookup"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // about returns the question for a word as rows takes it, or for an id such as #1.
-func about(word string) proxy.Question {
+func about(word string) lookup.Question {
 	row, id, hasID := strings.Cut(word, "#")
 	if row == "" {
-		return proxy.Question{Topic: Topic, ID: id}
+		return lookup.Question{Topic: Topic, ID: id}
 	}
 	key, value, _ := strings.Cut(row, "=")
 	m := &identity.Record{Key: []byte(key), Value: []byte(value)}
 	if hasID {
 		m.Headers = []identity.Header{{Name: []byte("id"), Value: []byte(id)}}
 	}
-	return proxy.Question{Topic: Topic, Message: m}
+	return lookup.Question{Topic: Topic, Message: m}
 }
 
 // answerTo returns a text such as "stored at 3", "new, send" or "error".
-func answerTo(t *testing.T, r *Rig, q proxy.Question) string {
+func answerTo(t *testing.T, r *Rig, q lookup.Question) string {
 	a, err := r.LookUp(t.Context(), q)
 	if err != nil {
 		t.Log(err)
@@ -73,7 +74,7 @@ func TestLookupTellsWhatTheTopicHas(t *testing.T) {
 			"k=2#b": "stored at 1", "k=3#b": "conflict at 1, send", "j=2#b": "conflict at 1, send", "k=2#c": "new, send", "k=2": "no-id, send",
 			"#b": "stored at 1, send", "#c": "new, send", "#0": "no-id, send",
 		})
-		Expect(t, "another topic", answerTo(t, r, proxy.Question{Topic: "other", ID: "a"}), "no-rule, send")
+		Expect(t, "another topic", answerTo(t, r, lookup.Question{Topic: "other", ID: "a"}), "no-rule, send")
 		Expect(t, "repeats that were counted", r.RuleStates()[0].Repeated, repeated)
 		a, _ := r.LookUp(t.Context(), about("#a"))
 		if from := a.KnownUntil.Add(-time.Hour); from.Before(before.Add(-2*time.Second)) || from.After(time.Now()) {
@@ -201,7 +202,7 @@ func TestLookupReadsAvro(t *testing.T) {
 	r := NewRig(t, (&schemas{url: server.URL}).byAvro(t), filling)
 	Expect(t, "code", persist(r, t, Valued{Words: "1:a 1:b"}), 0)
 	message := &identity.Record{Key: []byte("k"), Value: ValueFor("1:b")}
-	Expect(t, "the message", answerTo(t, r, proxy.Question{Topic: Topic, Message: message}), "stored at 1")
+	Expect(t, "the message", answerTo(t, r, lookup.Question{Topic: Topic, Message: message}), "stored at 1")
 	expectAnswers(t, r, map[string]string{"#b": "stored at 1, send"})
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -88,7 +89,7 @@ func TestAnUpgradeFailsNoWrite(t *testing.T) {
 
 func TestANewRuleFailsNoWrite(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		r := NewRig(t, store, Ruled(proxy.Rule{Topics: "other", Parts: "header:id"}), filling)
+		r := NewRig(t, store, Ruled(idtable.Rule{Topics: "other", Parts: "header:id"}), filling)
 		stored(t, r, manyIDs(0, 3))
 		Eventually(t, "the topics are listed", func() bool { _, isAwaited := r.AwaitedTopic(); return !isAwaited })
 		release := make(chan struct{})
@@ -177,11 +178,11 @@ func TestARestartMissesNothingThatOthersHaveWritten(t *testing.T) {
 // The topic leaves a rule with a wrong id, for one that is whole thanks to its other topics.
 func TestATopicThatJoinsAWholeRuleIsRead(t *testing.T) {
 	t.Parallel()
-	right := proxy.Rule{Topics: "*", By: records.ByParts, Parts: "header:id"}
-	r := NewRig(t, Ruled(proxy.Rule{Parts: "header:wrong"}, right), filling)
+	right := idtable.Rule{Topics: "*", By: records.ByParts, Parts: "header:id"}
+	r := NewRig(t, Ruled(idtable.Rule{Parts: "header:wrong"}, right), filling)
 	stored(t, r, manyIDs(0, 3))
 	Eventually(t, "the second rule is whole", func() bool { rule := r.RuleStates()[1]; return rule.Whole == rule.Window })
-	r.SetKeyRules([]proxy.Rule{right})
+	r.SetKeyRules([]idtable.Rule{right})
 	Expect(t, "repeats", stored(t, r, manyIDs(0, 3)), 0)
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
@@ -22,7 +23,7 @@ func TestAReplayIsKeptAfterALogWentBack(t *testing.T) {
 				// Filling reads these, so its bookmark is at the end.
 				writer := podOn(t, broker)
 				pay(writer, t, "a11 b11")
-				r := lettersRig{Rig: podOn(t, broker, store, filling, Ruled(proxy.Rule{Parts: "json:id", KeepsConflicts: true})), t: t, dead: ownTopic}
+				r := lettersRig{Rig: podOn(t, broker, store, filling, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true})), t: t, dead: ownTopic}
 				created := watchCreations(broker, refusal)
 				awaitWhole(t, r.Rig)
 				Expect(t, "the control: a repeat", pay(r.Rig, t, "b11"), 0)

@@ -12,6 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
@@ -45,7 +46,7 @@ func hasNotice(r *Rig, kind *notice.Kind) bool {
 func TestOnlyConflictsAreKept(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, keeps := range []bool{true, false} {
-			r := lettersRig{Rig: NewRig(t, store, Ruled(proxy.Rule{Topics: "*", Parts: "json:id", KeepsConflicts: keeps})), t: t, dead: ownTopic}
+			r := lettersRig{Rig: NewRig(t, store, Ruled(idtable.Rule{Topics: "*", Parts: "json:id", KeepsConflicts: keeps})), t: t, dead: ownTopic}
 			created := watchCreations(r.Broker, 0)
 			Expect(t, "new ones, and repeats", []int16{pay(r.Rig, t, "a11 b11"), pay(r.Rig, t, "a11 c11 c11")}, []int16{0, 0})
 			Expect(t, "a topic for repeats", created.asked.Load() != nil, false)
@@ -67,7 +68,7 @@ func TestOnlyConflictsAreKept(t *testing.T) {
 
 func TestAConflictThatCantBeKeptIsRefused(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		r := lettersRig{Rig: NewRig(t, store, Ruled(proxy.Rule{Parts: "json:id", KeepsConflicts: true})), t: t, dead: ownTopic}
+		r := lettersRig{Rig: NewRig(t, store, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true})), t: t, dead: ownTopic}
 		created := watchCreations(r.Broker, wire.TopicAuthorizationFailed)
 		pay(r.Rig, t, "a11")
 		Expect(t, "a repeat", payOnce(r.Dial(t), "a11 b11"), 0)
@@ -91,7 +92,7 @@ func TestAConflictThatCantBeKeptIsRefused(t *testing.T) {
 func TestNoConflictGoesToATopicWithARetention(t *testing.T) {
 	t.Parallel()
 	for retention, want := range map[string]int16{"-1": 0, "604800000": wire.InvalidRecord} {
-		r := NewRig(t, Ruled(proxy.Rule{Parts: "json:id", KeepsConflicts: true}))
+		r := NewRig(t, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true}))
 		if err := r.Broker.CreateTopic(ownTopic, 1, map[string]string{"retention.ms": retention}); err != nil {
 			t.Fatal(err)
 		}
@@ -152,8 +153,8 @@ func TestARetryInAnOldSlotIsNoConflict(t *testing.T) {
 
 func TestAMessageWhoseOriginalIsGoneIsAConflict(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		for _, rule := range []proxy.Rule{{KeepsConflicts: true}, {RejectConflicts: true, Compare: "json:amount"}} {
-			r := lettersRig{Rig: NewRig(t, store, Ruled(proxy.Rule{Parts: "json:id", Compare: amountAndTime})), t: t, dead: ownTopic}
+		for _, rule := range []idtable.Rule{{KeepsConflicts: true}, {RejectConflicts: true, Compare: "json:amount"}} {
+			r := lettersRig{Rig: NewRig(t, store, Ruled(idtable.Rule{Parts: "json:id", Compare: amountAndTime})), t: t, dead: ownTopic}
 			pay(r.Rig, t, "a11")
 			pay(r.Rig, t, "b11")
 			r.Broker.DeleteRecords(Topic, 0, 1)
@@ -185,7 +186,7 @@ func TestAnOriginalThatCantBeReadNowIsADelay(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			InBubble(t, func(t *testing.T, b *Bubble) {
-				r := b.NewRig(Ruled(proxy.Rule{Parts: "json:id", Compare: amountAndTime}), func(c *proxy.Config) { c.GiveUp = 25 * time.Second })
+				r := b.NewRig(Ruled(idtable.Rule{Parts: "json:id", Compare: amountAndTime}), func(c *proxy.Config) { c.GiveUp = 25 * time.Second })
 				pay(r, t, "a11")
 				setRule(r, byAmount)
 				failFetches(r.Broker, c.fetchCode, c.count)

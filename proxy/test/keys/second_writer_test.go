@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
 )
@@ -23,7 +24,7 @@ func TestASecondWriterIsSeen(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		past := podOn(t, fake.Start(t, kfake.SeedTopics(1, Topic, "skipped")))
 		past.SendBatch(t, paymentOf("older than the rule", 1), paymentOf("older than the rule", 1))
-		r := podOn(t, past.Broker, store, Ruled(proxy.Rule{Parts: "json:id", DeadLetter: "skipped"}), filling)
+		r := podOn(t, past.Broker, store, Ruled(idtable.Rule{Parts: "json:id", DeadLetter: "skipped"}), filling)
 		awaitWhole(t, r)
 		r.SendBatch(t, paymentOf("conflict", 1), paymentOf("put back", 1), paymentOf("delivered", 1), paymentOf("deleted", 1), paymentOf("twice", 1))
 
@@ -51,7 +52,7 @@ func TestASecondWriterIsSeen(t *testing.T) {
 func TestASecondWriterWhoseCopiesDiffer(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		past := NewRig(t)
-		r := podOn(t, past.Broker, store, Ruled(proxy.Rule{Parts: "json:id", KeepsConflicts: true}), filling)
+		r := podOn(t, past.Broker, store, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true}), filling)
 		awaitWhole(t, r)
 		r.SendBatch(t, paymentOf("twice", 1))
 		past.SendBatch(t, paymentOf("twice", 2))

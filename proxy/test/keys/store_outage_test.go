@@ -18,7 +18,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tier"
 	"github.com/oncegate/oncegate/test/kit/wait"
-	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // impatient makes batches wait only a moment for a store that is down.
@@ -184,11 +184,11 @@ func TestEachCallWaitsForTheStore(t *testing.T) {
 			t.Parallel()
 			server := redis.Start(t)
 			way, broker := newBreaking(t, server), Guarded(t, Users()...)
-			login := upstream.SASL{Mechanism: upstream.Plain, User: "root", Password: upstream.FixedSecret("cherry")}
+			login := sasl.Config{Mechanism: sasl.Plain, User: "root", Password: sasl.FixedSecret("cherry")}
 			precaution := withPrecaution("")
 			if c.lacksRead {
 				precaution = withPrecaution("off") // she lacks DESCRIBE_CONFIGS, too
-				login.User, login.Password = "alice", upstream.FixedSecret("apple")
+				login.User, login.Password = "alice", sasl.FixedSecret("apple")
 			}
 			other := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, server), precaution)
 			r := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, way.Server), Patient, precaution)

@@ -15,7 +15,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/batches"
-	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // writeWords returns a request with a record for each word: "key=value", "key=" for a tombstone, or
@@ -167,9 +167,9 @@ func TestCompactedTopicWithFewRights(t *testing.T) {
 					acls = append(acls, one)
 				}
 				broker := Guarded(t, kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "cherry"), kfake.User("PLAIN", "alice", "apple", acls...))
-				login := upstream.SASL{Mechanism: upstream.Plain, User: "alice", Password: upstream.FixedSecret("apple")}
+				login := sasl.Config{Mechanism: sasl.Plain, User: "alice", Password: sasl.FixedSecret("apple")}
 				if own {
-					login = upstream.SASL{}
+					login = sasl.Config{}
 				}
 				r := NewRigAs(t, login, broker, broker.ListenAddrs())
 				r.BrokerAddr = r.Addr().String()

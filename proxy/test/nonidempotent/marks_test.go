@@ -20,6 +20,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/tap"
 	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // A topic that is compacted or excepted gets marks in place of producer ids.
@@ -77,9 +78,9 @@ func TestWhichTopicsGetProducerIDs(t *testing.T) {
 				acls = append(acls, one)
 			}
 			broker := Guarded(t, kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "cherry"), kfake.User("PLAIN", "alice", "apple", acls...))
-			login := upstream.SASL{Mechanism: upstream.Plain, User: "alice", Password: upstream.FixedSecret("apple")}
+			login := sasl.Config{Mechanism: sasl.Plain, User: "alice", Password: sasl.FixedSecret("apple")}
 			if c.ownLogin {
-				login = upstream.SASL{}
+				login = sasl.Config{}
 			}
 			r := NewRigAs(t, login, broker, broker.ListenAddrs(), c.setting)
 			r.BrokerAddr = r.Addr().String()

@@ -25,6 +25,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/tap"
 	"github.com/oncegate/oncegate/test/kit/wait"
 	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // Main runs the tests of a package, and fails if they leave goroutines behind.
@@ -67,11 +68,11 @@ func NewBroker(t *testing.T, opts ...kfake.Opt) *kfake.Cluster {
 // NewRigBefore runs a proxy that reaches broker at addrs.
 func NewRigBefore(t *testing.T, broker *kfake.Cluster, addrs []string, change ...func(*proxy.Config)) *Rig {
 	t.Helper()
-	return NewRigAs(t, upstream.SASL{}, broker, addrs, change...)
+	return NewRigAs(t, sasl.Config{}, broker, addrs, change...)
 }
 
 // NewRigAs returns a rig whose proxy logs in to the broker.
-func NewRigAs(t *testing.T, as upstream.SASL, broker *kfake.Cluster, addrs []string, change ...func(*proxy.Config)) *Rig {
+func NewRigAs(t *testing.T, as sasl.Config, broker *kfake.Cluster, addrs []string, change ...func(*proxy.Config)) *Rig {
 	t.Helper()
 	return StartRig(t, upstream.Config{Brokers: addrs, SASL: as}, broker, change...)
 }

@@ -39,7 +39,7 @@ func (u *undecided) noteFailure(batch searched, err error) (isWorthRetry bool) {
 	switch {
 	case upstream.IsTemporary(err):
 		return true
-	case upstream.IsFinal(err), errors.Is(err, kafkalog.ErrTooMuch):
+	case kafkalog.IsFinal(err), errors.Is(err, kafkalog.ErrTooMuch):
 		return false
 	}
 	u.mu.Lock()

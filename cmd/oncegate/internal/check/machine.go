@@ -15,6 +15,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // Machine says what Oncegate needs on its machine.
@@ -123,7 +124,7 @@ func (m *Machine) heldByOncegate(ctx context.Context) *holdings {
 	}
 	if !m.TLS || !responds || announced != nil { // with TLS, it may want a client's certificate
 		_, err := upstream.NewDialer(upstream.Config{ClientID: wire.Checker, DialTimeout: adminTimeout}).Greet(ctx, m.Listen)
-		if !errors.Is(err, upstream.ErrOncegate) {
+		if !errors.Is(err, dial.ErrOncegate) {
 			return announced
 		}
 	}

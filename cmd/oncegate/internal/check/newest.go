@@ -73,7 +73,7 @@ func (n *tailReader) read(ctx context.Context, t *topic, each visitor) (firstErr
 		if p.leader != "" {
 			err = left.readEnd(ctx, &kafkalog.Reader{Ask: n.ask(p.leader), Topic: t.name, Index: p.index}, share, each)
 		}
-		if upstream.IsFinal(err) || ctx.Err() != nil {
+		if kafkalog.IsFinal(err) || ctx.Err() != nil {
 			return err
 		}
 		if firstErr == nil {
@@ -120,7 +120,7 @@ func (left *budget) readEnd(ctx context.Context, log *kafkalog.Reader, offsets i
 			}
 		}
 	})
-	if visitErr != nil || errors.Is(err, upstream.ErrNotCommitted) { // the records before are enough
+	if visitErr != nil || errors.Is(err, kafkalog.ErrNotCommitted) { // the records before are enough
 		return visitErr
 	}
 	return err

@@ -18,6 +18,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/versions"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/dial"
 )
 
 // visit holds what was learned from one address. If err is set, the later fields are missing.
@@ -29,7 +30,7 @@ type visit struct {
 	mechanisms []string // for SASL, if the broker asks for a login and Oncegate has none
 	metadata   *kmsg.MetadataResponse
 	noID       error // why Oncegate gets no producer id; nil if it gets one
-	err        error // a *upstream.DialError if connecting failed
+	err        error // a *dial.Error if connecting failed
 }
 
 func (c *checker) visit(ctx context.Context, addr string) *visit {
@@ -43,17 +44,17 @@ func (c *checker) visit(ctx context.Context, addr string) *visit {
 	maxVersion, ok := v.versions.LookupMaxKeyVersion(int16(kmsg.Produce))
 	switch {
 	case !ok:
-		v.err = &upstream.DialError{Err: errors.New("this address is not a broker; perhaps it is a controller"), Advice: "name only brokers in UPSTREAM_BROKERS"}
+		v.err = &dial.Error{Err: errors.New("this address is not a broker; perhaps it is a controller"), Advice: "name only brokers in UPSTREAM_BROKERS"}
 		return v
 	case maxVersion < wire.MinProduce:
-		v.err = &upstream.DialError{Err: errors.New("it is older than Kafka 0.11"), Advice: "use a newer Kafka"}
+		v.err = &dial.Error{Err: errors.New("it is older than Kafka 0.11"), Advice: "use a newer Kafka"}
 		return v
 	}
 	v.offered = versions.In(apiVersions)
 	for _, lack := range v.offered.Lacks() {
 		switch lack.Need {
 		case versions.ForWriting:
-			v.err = &upstream.DialError{Err: lack, Advice: lackRemedy}
+			v.err = &dial.Error{Err: lack, Advice: lackRemedy}
 			return v
 		case versions.ForStamps:
 			v.noID = lack
@@ -162,7 +163,7 @@ func (v *visit) name() string {
 
 // reason returns why an address can't be used, and what to do about it.
 func (v *visit) reason() (why, do string) {
-	var e *upstream.DialError
+	var e *dial.Error
 	if !errors.As(v.err, &e) {
 		return v.err.Error(), ""
 	}
@@ -171,9 +172,9 @@ func (v *visit) reason() (why, do string) {
 		why = "the connection ended"
 	}
 	switch e.Step {
-	case upstream.StepTLS:
+	case dial.StepTLS:
 		why = "TLS: " + why
-	case upstream.StepSASL:
+	case dial.StepSASL:
 		why = fmt.Sprintf("SASL %s: %s", e.Mechanism, why)
 	}
 	return why, e.Advice

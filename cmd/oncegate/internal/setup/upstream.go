@@ -6,6 +6,7 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/oauth"
 	"github.com/oncegate/oncegate/upstream"
+	"github.com/oncegate/oncegate/upstream/sasl"
 )
 
 // Upstream returns the settings for connections to brokers.
@@ -22,14 +23,14 @@ func Upstream(cfg *config.Config, log *zap.Logger) upstream.Config {
 		}[cfg.UpstreamIdempotence],
 		FailAmbiguous: cfg.UpstreamAmbiguous == "fail",
 		Log:           log,
-		SASL: upstream.SASL{
-			Mechanism:  upstream.Mechanism(cfg.UpstreamSASLMechanism),
+		SASL: sasl.Config{
+			Mechanism:  sasl.Mechanism(cfg.UpstreamSASLMechanism),
 			User:       cfg.UpstreamSASLUser,
 			Password:   Secret(cfg.UpstreamSASLPassword, cfg.UpstreamSASLPasswordFile),
 			Token:      Token(cfg, log),
 			Extensions: cfg.UpstreamSASLExtensions,
 			AWSRegion:  cfg.UpstreamSASLAWSRegion,
-			Kerberos: upstream.Kerberos{
+			Kerberos: sasl.Kerberos{
 				Service:    cfg.UpstreamSASLKerberosService,
 				Realm:      cfg.UpstreamSASLKerberosRealm,
 				ConfigFile: string(cfg.UpstreamSASLKerberosConfigFile),
@@ -43,23 +44,23 @@ func Upstream(cfg *config.Config, log *zap.Logger) upstream.Config {
 }
 
 // Secret returns nil if neither is set.
-func Secret(value config.Secret, file config.File) upstream.Secret {
+func Secret(value config.Secret, file config.File) sasl.Secret {
 	switch {
 	case file != "":
-		return upstream.SecretFile(string(file))
+		return sasl.SecretFile(string(file))
 	case value != "":
-		return upstream.FixedSecret(string(value))
+		return sasl.FixedSecret(string(value))
 	}
 	return nil
 }
 
 // Token returns nil if no source is set.
-func Token(cfg *config.Config, log *zap.Logger) upstream.TokenSource {
+func Token(cfg *config.Config, log *zap.Logger) sasl.TokenSource {
 	switch {
 	case cfg.UpstreamSASLTokenFile != "":
-		return upstream.TokenFromFile(string(cfg.UpstreamSASLTokenFile))
+		return sasl.TokenFromFile(string(cfg.UpstreamSASLTokenFile))
 	case cfg.UpstreamSASLTokenCommand != "":
-		return upstream.TokenFromCommand(string(cfg.UpstreamSASLTokenCommand))
+		return sasl.TokenFromCommand(string(cfg.UpstreamSASLTokenCommand))
 	case cfg.UpstreamSASLTokenURL != "":
 		endpoint := oauth.Endpoint{
 			URL:          string(cfg.UpstreamSASLTokenURL),

@@ -19,7 +19,7 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/ids/lookup"
 )
 
 const messagePath, idPath = "/api/message", "/api/id"
@@ -33,8 +33,8 @@ const (
 	lookupTime  = 4 * time.Second // below the server's ReadTimeout, which also ends a call
 )
 
-// lookup serves the questions of programs about their messages.
-type lookup struct {
+// lookupHandler serves the questions of programs about their messages.
+type lookupHandler struct {
 	*status
 	room *semaphore.Weighted
 
@@ -45,14 +45,14 @@ type lookup struct {
 
 // ServeLookup lets callers ask what became of a message. With local, only those on this machine may.
 func (s *Server) ServeLookup(local bool) {
-	l := &lookup{status: s.status, room: semaphore.NewWeighted(lookupBytes)}
+	l := &lookupHandler{status: s.status, room: semaphore.NewWeighted(lookupBytes)}
 	g := guard{local: local, what: "the lookup answers", setting: "LOOKUP"}
 	s.mux.Handle("POST "+messagePath, g.protect(l.serve(readMessage)))
 	s.mux.Handle("GET "+idPath, g.protect(l.serve(readID)))
 }
 
 // serve returns a handler for the questions that read gets from a request.
-func (l *lookup) serve(read func(*http.Request) (proxy.Question, error)) http.HandlerFunc {
+func (l *lookupHandler) serve(read func(*http.Request) (lookup.Question, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), lookupTime)
 		defer cancel()
@@ -75,7 +75,7 @@ func (l *lookup) serve(read func(*http.Request) (proxy.Question, error)) http.Ha
 			return
 		}
 		switch answer, err := l.answer(ctx, q); {
-		case errors.Is(err, proxy.ErrInvalidQuestion):
+		case errors.Is(err, lookup.ErrInvalid):
 			fail(w, http.StatusBadRequest, err)
 		case err != nil:
 			fail(w, http.StatusServiceUnavailable, err)
@@ -85,15 +85,15 @@ func (l *lookup) serve(read func(*http.Request) (proxy.Question, error)) http.Ha
 	}
 }
 
-func (l *lookup) answer(ctx context.Context, q proxy.Question) (proxy.Answer, error) {
+func (l *lookupHandler) answer(ctx context.Context, q lookup.Question) (lookup.Answer, error) {
 	if l.hasGoneBack(q.Topic) {
-		return proxy.Answer{}, errors.New("the topic's log has gone back, so a known id may have no message; see " + notice.LossGuide)
+		return lookup.Answer{}, errors.New("the topic's log has gone back, so a known id may have no message; see " + notice.LossGuide)
 	}
 	return l.proxy.LookUp(ctx, q)
 }
 
 // hasGoneBack reports whether the page says that Kafka has lost messages of a topic.
-func (l *lookup) hasGoneBack(topic string) bool {
+func (l *lookupHandler) hasGoneBack(topic string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.lookedAt) > snapshotFor {
@@ -133,15 +133,15 @@ func parameters(r *http.Request, known ...string) (url.Values, error) {
 	return query, nil
 }
 
-func readID(r *http.Request) (q proxy.Question, err error) {
+func readID(r *http.Request) (q lookup.Question, err error) {
 	query, err := parameters(r, "topic", "id")
 	if err == nil && query.Get("id") == "" {
 		err = errors.New("the parameter id is missing")
 	}
-	return proxy.Question{Topic: query.Get("topic"), ID: query.Get("id")}, err
+	return lookup.Question{Topic: query.Get("topic"), ID: query.Get("id")}, err
 }
 
-func readMessage(r *http.Request) (q proxy.Question, err error) {
+func readMessage(r *http.Request) (q lookup.Question, err error) {
 	query, err := parameters(r, "topic", "key", "header", "timestamp", "tombstone")
 	if err != nil {
 		return q, err
@@ -171,7 +171,7 @@ func readMessage(r *http.Request) (q proxy.Question, err error) {
 		}
 		m.Value = nil
 	}
-	return proxy.Question{Topic: query.Get("topic"), Message: m}, nil
+	return lookup.Question{Topic: query.Get("topic"), Message: m}, nil
 }
 
 // serveFind gives the page's search box the command that tells the whole story of an id. It has settings in it, so it is

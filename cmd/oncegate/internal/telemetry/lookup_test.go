@@ -15,13 +15,14 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 )
 
 // newLookup returns a rig whose page is open to all, and whose lookup is local. The topic has the id a.
 func newLookup(t *testing.T) *rig {
 	r := newPage(t, func(c *proxy.Config) {
-		rule := proxy.Rule{Topics: topic, By: records.ByParts, Parts: "json:id", KeepsConflicts: true}
-		c.Keys = proxy.IDConfig{Rules: []proxy.Rule{rule}, Window: time.Hour, Bytes: 1 << 20, Rebuild: true}
+		rule := idtable.Rule{Topics: topic, By: records.ByParts, Parts: "json:id", KeepsConflicts: true}
+		c.Keys = idtable.Config{Rules: []idtable.Rule{rule}, Window: time.Hour, Bytes: 1 << 20, Rebuild: true}
 	})
 	r.server.ServeLookup(true)
 	r.produce(r.dial("shop"), batch(-1, 0, `{"id":"a","secret":1}`))

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/oncegate/oncegate/internal/kafka/records"
-	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/raw"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -17,8 +17,8 @@ import (
 
 func TestTheSearchBoxFindsAnID(t *testing.T) {
 	b, broker := newTab(t), fake.Start(t, kfake.SeedTopics(1, "payments"))
-	rules := []proxy.Rule{{Topics: "payments", By: records.ByParts, Parts: "json:id"}}
-	p, page := withKeys(t, broker.ListenAddrs(), proxy.IDConfig{Rules: rules, Window: time.Hour, Bytes: 1 << 20, Rebuild: true})
+	rules := []idtable.Rule{{Topics: "payments", By: records.ByParts, Parts: "json:id"}}
+	p, page := withKeys(t, broker.ListenAddrs(), idtable.Config{Rules: rules, Window: time.Hour, Bytes: 1 << 20, Rebuild: true})
 	c, err := raw.Dial(p.Addr().String(), wait.Limit)
 	if err != nil {
 		t.Fatal(err)
