@@ -97,7 +97,9 @@ func TestFirstStartOnAFullDisk(t *testing.T) {
 	d.FillWithFiles()
 	g := startOnDisk(t, broker, filepath.Join(d.Dir, "state"))
 	g.expectVerdict(notice.NotProtected)
-	if code := probe(t, "check", "--startup") + probe(t, "config", "--startup=1s"); code != 0 {
+	// The startup probe also needs Kafka's word on the rule's topics, which may come after Oncegate is ready.
+	wait.Until(t, "the startup probe passes", func() bool { return probe(t, "check", "--startup") == 0 })
+	if code := probe(t, "config", "--startup=1s"); code != 0 {
 		t.Errorf("a sidecar does not start: exit code %d", code)
 	}
 	g.pay("a")
