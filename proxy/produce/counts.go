@@ -36,7 +36,8 @@ func (s *Pipeline) countLocal(p *step.Request, i int) {
 // countSettled counts the messages of batch i, for which the broker has answered. The client gets code and offset.
 func (s *Pipeline) countSettled(p *step.Request, i int, sent step.Sent, resp *wire.ProduceResponsePartition, code int16, offset int64) {
 	b := &p.Batches[i]
-	s.noteOutcome(p, i, resp.Topic, resp.TopicID, code, code != resp.ErrorCode)
+	s.noteOutcome(p, i, resp.Topic, resp.TopicID, code, code != resp.ErrorCode) // a code that differs is Oncegate's own
+	// The client has not asked for all replicas, so without Oncegate it would not have got these errors.
 	if p.AcksRaised && (resp.ErrorCode == wire.NotEnoughReplicas || resp.ErrorCode == wire.NotEnoughReplicasAfterAppend) {
 		s.client.CountException(counts.TooFewReplicas, resp.Topic, resp.TopicID, b.Messages)
 	}
@@ -46,7 +47,7 @@ func (s *Pipeline) countSettled(p *step.Request, i int, sent step.Sent, resp *wi
 	if offset < 0 {
 		s.client.CountException(counts.UnknownOffset, resp.Topic, resp.TopicID, b.Messages)
 	}
-	if !sent.Once {
+	if !sent.Once { // it was sent before, and its producer's own sequence numbers keep Kafka from storing it twice
 		s.client.Counts().Idempotent.Add(uint64(max(0, b.Messages)))
 	}
 }
