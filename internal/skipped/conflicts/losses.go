@@ -37,6 +37,9 @@ func (s *Study) checkLosses(ctx context.Context, e *examination) {
 		}
 		asked[p.Partition] = true
 		if e.staysLost(ctx, p) {
+			if s.OnLoss != nil { // before the warning, upon which people replay
+				s.OnLoss(e.TopicID)
+			}
 			s.logLoss(e.Topic, p)
 			return
 		}

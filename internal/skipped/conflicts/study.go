@@ -35,6 +35,7 @@ type Study struct {
 	Cluster  Cluster
 	Registry *identity.Registry // may be nil
 	Log      *zap.Logger
+	OnLoss   func(topic [16]byte) // may be nil
 
 	client kafkalog.LeaderClient
 

@@ -14,9 +14,10 @@ type Bookmarks struct {
 	Offsets []int64 `json:"offsets"` // by partition
 	// WholeSince is the keys.Share.Whole of the topic's rule. A loss of ids changes that, and so makes the offsets void.
 	WholeSince int64 `json:"whole_since"`
-	AwaitsLost bool  `json:"awaits_lost"` // writes wait for the rest
-	Window     int64 `json:"window"`      // of the rule; the offsets also hold for a shorter one
-	LacksUntil int64 `json:"lacks_until"` // ids that were stored up to then could not be read
+	AwaitsLost bool  `json:"awaits_lost"`  // writes wait for the rest
+	Window     int64 `json:"window"`       // of the rule; the offsets also hold for a shorter one
+	LacksUntil int64 `json:"lacks_until"`  // ids that were stored up to then could not be read
+	WentBackAt int64 `json:"went_back_at"` // when a loss of records was noticed, whose ids are still known
 }
 
 const bookmarksFile = "bookmarks.json"

@@ -58,12 +58,11 @@ func TestTooLargeBatchDoesNotPassARule(t *testing.T) {
 	Expect(t, "first", c.Produce(requestWith(1, packed(batches.Plain(), repeat)))[0].Code, 0)
 	huge := []kmsg.Record{repeat, {Value: make([]byte, 33<<20)}}
 	tooLarge := packed(batches.Plain(), huge...)
-	Expect(t, "too large", c.Produce(requestWith(1, tooLarge))[0].Code, wire.MessageTooLarge)
 	Expect(t, "idempotent", c.Produce(requestWith(-1, packed(kmsg.RecordBatch{ProducerID: c.ProducerID()}, huge...)))[0].Code, wire.MessageTooLarge)
 	Expect(t, "the repeat alone", c.Produce(requestWith(1, packed(batches.Plain(), repeat))), []Answer{{0, 0, 0}})
 	Expect(t, "log end", direct.End(0), 1)
-	c.Send(requestWith(0, tooLarge))
-	Eventually(t, "with acks=0, which nobody sends again, it is stored", func() bool { return direct.End(0) == 3 })
+	Expect(t, "without idempotence, its retry would come behind newer values", c.Produce(requestWith(1, tooLarge))[0].Code, 0)
+	Expect(t, "so it is stored", direct.End(0), 3)
 	Expect(t, "the control: Kafka takes it", direct.Produce(requestWith(1, tooLarge))[0].Code, 0)
 }
 

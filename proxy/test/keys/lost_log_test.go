@@ -1,15 +1,20 @@
 package keys_test
 
 import (
+	"maps"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // Kafka has lost messages whose ids are still known. Their replay is skipped, so it must be kept, also by a rule that keeps
@@ -54,4 +59,39 @@ func TestAReplayIsKeptAfterALogWentBack(t *testing.T) {
 			})
 		}
 	})
+}
+
+// New records have filled the log up again, so only a repeat's missing original shows the loss. The next process knows of it, too.
+func TestALossIsRememberedAfterARestart(t *testing.T) {
+	t.Parallel()
+	for _, where := range []string{"a store", "STATE_DIR"} {
+		t.Run(where, func(t *testing.T) {
+			t.Parallel()
+			broker, dir := NewBroker(t), t.TempDir()
+			state, isSaved := stateIn(dir), func() bool {
+				return slices.ContainsFunc(slices.Collect(maps.Values(journal.LoadBookmarks(dir))), func(b journal.Bookmarks) bool { return b.WentBackAt > 0 })
+			}
+			if where == "a store" {
+				server := redis.Start(t)
+				state, isSaved = Sharing(t, server), func() bool { return strings.Contains(server.Get(server.Keys(t, "oncegate:roster:*")[0]), "back=") }
+			}
+			start := func() *Rig {
+				r := podOn(t, broker, state, filling, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true}))
+				awaitWhole(t, r)
+				return r
+			}
+			created, first := watchCreations(broker, 0), start()
+			Expect(t, "the control: a repeat", pay(first, t, "a11")+pay(first, t, "a11"), 0)
+			Expect(t, "it is kept", created.asked.Load() != nil, false)
+			first.NoteLoss(broker.TopicInfo(Topic).TopicID)
+			first.Logged(t, notice.LogIsShorter.Text)
+			Eventually(t, "it is saved", isSaved)
+			first.Shutdown(t.Context())
+
+			second := lettersRig{Rig: start(), t: t, dead: ownTopic}
+			second.Logged(t, notice.LogIsShorter.Text)
+			Expect(t, "the replay", pay(second.Rig, t, "a11"), 0)
+			Expect(t, "letters", len(second.entries(ownTopic)), 1)
+		})
+	}
 }

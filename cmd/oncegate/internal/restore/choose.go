@@ -27,6 +27,7 @@ type message struct {
 	isPlain   bool           // a letter that equals its original; see Sieve. Only its record key is set
 	isLost    bool           // a letter whose original Kafka has lost
 	sent      int64          // the earlier of a letter's own timestamp and that in the dead-letter topic
+	skipped   int64          // a letter's Time
 	decided   ledger.Outcome // of the decision that covers a letter; may be empty
 	partition int32          // where a letter is put back
 	// While a loss is repaired, an open conflict must not take the place of its original. Nor is a repeat missing whose original
@@ -319,7 +320,7 @@ func (c *chooser) isOutdated(m message) bool {
 // mayBeDeleted reports whether the topic lacks a letter's record key, and may have had a later tombstone for it. If the original
 // is still there, it has another record key. Then only the letter's age shows that such a tombstone would be there, too.
 func (c *chooser) mayBeDeleted(m message, r *row) bool {
-	return r.last.timestamp == math.MinInt64 && (!c.hasFirstCopy(m) || m.sent < c.tombstonesSince)
+	return r.last.timestamp == math.MinInt64 && (!c.hasFirstCopy(m) || m.skipped < c.tombstonesSince)
 }
 
 // leaveIfOutdated keeps a retry from passing for a later value than its first attempt was.

@@ -353,3 +353,18 @@ func TestADismissalCountsThatComesWhileTheTopicIsRead(t *testing.T) {
 		})
 	}
 }
+
+// A backfill's conflict has an old timestamp, but was only just skipped. A later tombstone would still be there.
+func TestAFreshConflictWithAnOldTimestampIsPutBack(t *testing.T) {
+	t.Parallel()
+	broker := clitest.Broker(t, "left-out")
+	direct := clitest.Producer(t, broker)
+	audited.CreateTopic(t, direct, "payments", 1, map[string]*string{"cleanup.policy": new("compact"), "delete.retention.ms": new("1800000")})
+	clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS="+clitest.PaymentsRule)
+	clitest.Produce(t, direct, "payments", clitest.Payment("a", "1", 5, 0))
+	letter := clitest.LetterOf(clitest.Payment("a", "2", 6, 1), 0, true) // its header has the timestamp of an hour ago
+	letter.Timestamp = time.Now()
+	clitest.Produce(t, direct, "left-out", letter)
+	clitest.Expect(t, clitest.RestorePayments+"--letter 0/0", 0)
+	clitest.ExpectRecords(t, broker, "payments", 2)
+}
