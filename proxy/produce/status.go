@@ -21,7 +21,7 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 			unchanged++
 			how = roster.InTransaction
 		case step.Stamped:
-			if b.IsExcepted && b.Rule != nil {
+			if b.IsExcepted {
 				s.noticeExcepted(i, notice.RuleStampsExcepted)
 			}
 			if b.Rule != nil { // it is counted once the filter has decided

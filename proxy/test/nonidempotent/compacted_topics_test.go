@@ -11,7 +11,6 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/batches"
@@ -191,7 +190,7 @@ func TestCompactedTopicWithFewRights(t *testing.T) {
 				Expect(t, "k=on again", dial().Produce(on), []Answer{{0, 0, c.offset}})
 				var remedies []string
 				for _, n := range r.Common.Notices.All() {
-					if strings.Contains(n.Kind.Text, "compacted") && n.Kind != notice.CompactedIsStamped {
+					if strings.Contains(n.Kind.Text, "compacted") {
 						step, _, _ := strings.Cut(n.Advice(), " (docs/")
 						remedies = append(remedies, strings.TrimSuffix(strings.TrimPrefix(step, "give the user "), " on the topic"))
 					}
