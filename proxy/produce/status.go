@@ -21,7 +21,7 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 			unchanged++
 			how = roster.InTransaction
 		case step.Stamped:
-			if b.IsExcepted {
+			if b.IsExcepted && b.Rule != nil {
 				s.noticeExcepted(i, notice.RuleStampsExcepted)
 			}
 			if b.Rule != nil { // it is counted once the filter has decided

@@ -53,9 +53,6 @@ func (s *Pipeline) noteWritten(part *writer.Part) {
 	p, to := part.Request, &part.To
 	b, a := &p.Batches[part.Index], part.Response
 	s.countLeftOut(b)
-	if part.Header().ProducerID < 0 {
-		s.client.Counts().StampedTopics.Add(to.Name)
-	}
 	if b.Response.BaseOffset < 0 && !p.Acks0 {
 		s.client.CountException(counts.UnknownOffset, []byte(to.Name), to.TopicID, b.Messages)
 	}

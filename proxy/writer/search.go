@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
@@ -19,19 +20,24 @@ import (
 )
 
 // A broker that has restarted remembers only a producer's last batch, and refuses the others. Only the log shows
-// then whether they are stored.
+// then whether they are stored. The same holds for each batch in doubt that has a mark.
 
 // wanted is a batch to search for.
 type wanted struct {
 	core.Batch
 	search kafkalog.Search
+	// needsReplicas is set for a mark whose client has asked for acks=all. lacksReplicas is set if too few are in sync for that.
+	needsReplicas, lacksReplicas bool
 }
 
 // response returns the response for the batch, if found decides on it.
 func (b *wanted) response(found kafkalog.Found) (r response, ok bool) {
 	h, _ := wire.PeekBatch(found.Batch)
-	if found.Batch != nil && b.Origin == core.Claimed {
-		return b.responseForSlot(&h), true
+	if b.lacksReplicas {
+		return refusal(wire.NotEnoughReplicasAfterAppend), true
+	}
+	if found.Batch != nil && (b.Origin == core.Claimed || b.Origin == core.Refill) {
+		return b.responseForSlot(&h, found.Before), true
 	}
 	if found.Batch == nil || h.LastOffsetDelta+1 < found.Before+b.Records {
 		return r, false
@@ -45,14 +51,18 @@ func (b *wanted) response(found kafkalog.Found) (r response, ok bool) {
 }
 
 // responseForSlot returns what Kafka answers if it remembers that a batch fills the slot. That batch may have other records.
-// The filter knows what each response proves.
-func (b *wanted) responseForSlot(filling *wire.BatchHeader) response {
-	if filling.LastOffsetDelta+1 != b.Records {
-		return response{Code: wire.OutOfOrderSequenceNumber, Offset: step.UnknownOffset, Rest: step.Failure(wire.OutOfOrderSequenceNumber)}
+// The part's owner knows what each response proves. before is how many of its records come before the slot.
+func (b *wanted) responseForSlot(filling *wire.BatchHeader, before int32) response {
+	if before > 0 || filling.LastOffsetDelta+1 != b.Records {
+		return refusal(wire.OutOfOrderSequenceNumber)
 	}
 	r := response{Offset: filling.BaseOffset, Rest: step.Failure(wire.None)}
 	r.Rest.LogAppendTime = filling.MaxTimestamp // it shows the filter that the slot was full
 	return r
+}
+
+func refusal(code int16) response {
+	return response{Code: code, Offset: step.UnknownOffset, Rest: step.Failure(code)}
 }
 
 // search looks for a writer's unsettled batches, in the background.
@@ -61,22 +71,32 @@ func (s *Set) search(w *Writer, l *link) {
 		return
 	}
 	w.isSearching, w.searchedAt, w.sentOn = true, s.cfg.Clock.Now(), l
-	isBeforeResend := w.core.IsSearchBeforeResend()
+	isBeforeResend, pause := w.core.IsSearchBeforeResend(), time.Duration(w.core.SearchPause())
 	var all []wanted
 	for _, b := range w.core.Unsettled() {
 		at := slices.IndexFunc(w.core.Parts(), func(p core.Part[*Part]) bool { return p.Stamp == b.Stamp })
 		p := w.core.Parts()[at].Part
 		made := time.UnixMilli(min(p.header.BaseTimestamp, time.Now().UnixMilli()))
-		from := p.Near
+		if p.Origin == core.Refill {
+			made = time.UnixMilli(min(p.FirstTimestamp, made.UnixMilli()))
+		}
+		from := max(p.Near, w.core.SearchFrom())
 		if isBeforeResend && b.Origin == core.Fresh { // a copy that lies before an older batch does not count
 			from = w.lastOffset
 		}
-		all = append(all, wanted{b, kafkalog.Search{
+		needsReplicas := b.Stamp.IsMark() && p.Acks == -1 && !p.AcksRaised && !p.MayLower
+		all = append(all, wanted{Batch: b, needsReplicas: needsReplicas, search: kafkalog.Search{
 			ProducerID: b.Stamp.ProducerID, Epoch: b.Stamp.Epoch, BaseSequence: b.Stamp.First, Before: p.Before,
 			From: from, Since: made.Add(-s.cfg.GiveUp), Likely: made, Reach: resolver.Written,
 		}})
 	}
 	s.background(func() {
+		if pause > 0 {
+			select {
+			case <-time.After(pause):
+			case <-s.ctx.Done():
+			}
+		}
 		conn := kafkalog.ClientConn{Ask: l.roundTrip}
 		found, err := find(s.ctx, conn.Reader(w.Name, w.Index), all, isBeforeResend)
 		s.change(func() {
@@ -92,9 +112,13 @@ func (s *Set) search(w *Writer, l *link) {
 // find searches for the first batch. The others mostly follow it, so one more read finds them.
 func find(ctx context.Context, log *kafkalog.Reader, all []wanted, isBeforeResend bool) (found []kafkalog.Found, err error) {
 	found = make([]kafkalog.Found, len(all))
-	if isBeforeResend {
+	switch {
+	case all[0].Stamp.IsMark():
+		found[0], err = findMark(ctx, log, all[0].search)
+		all[0].lacksReplicas = found[0].Batch != nil && all[0].needsReplicas && lacksReplicas(ctx, log)
+	case isBeforeResend:
 		found[0], err = findBriefly(ctx, log, all[0].search)
-	} else {
+	default:
 		found[0], err = log.Find(ctx, all[0].search)
 	}
 	if err != nil || found[0].Batch == nil || len(all) == 1 {
@@ -126,6 +150,9 @@ func (s *Set) searched(w *Writer, all []wanted, found []kafkalog.Found, err erro
 		s.seek(w, step.Failure(wire.NotLeaderOrFollower), false, s.cfg.Clock.Now())
 	case kafkalog.IsFinal(err), errors.Is(err, kafkalog.ErrTooMuch), w.givesUpSearch(err):
 		s.client.Log().Debug("can't search the log", zap.Error(err))
+		if errors.Is(err, sarama.ErrTopicAuthorizationFailed) && !s.client.SASLPassthrough.Load() { // marks are of no use now
+			s.client.Topics.NoteReadable(w.Topic, false)
+		}
 		s.client.NoticeOnce(notices.Notice{Kind: notice.SearchFailed, Topic: w.Name})
 		w.core.NotFound(all[0].Stamp, core.Unreadable)
 	default:

@@ -17,6 +17,8 @@ const (
 	briefSearchEndBytes = 64 << 20
 	// maxBrokenSearches is how many searches in a row may break off, before the log counts as unreadable.
 	maxBrokenSearches = 3
+	// A mark has no other protection. So its searches go on for about ten seconds.
+	maxBrokenMarkSearches = 25
 )
 
 // findBriefly is Reader.Find for a search before a resend.
@@ -43,8 +45,13 @@ func (w *Writer) givesUpSearch(err error) bool {
 	if !w.core.IsSearchBeforeResend() {
 		return false
 	}
-	if errors.Is(err, kafkalog.ErrNotCommitted) { // its client does not want to wait for the followers
-		oldest := &w.core.Parts()[0]
+	oldest, followersLag := &w.core.Parts()[0], errors.Is(err, kafkalog.ErrNotCommitted)
+	switch isMark := oldest.Stamp.IsMark(); {
+	case isMark && followersLag: // a wait is better than a duplicate, unless it may end in an error that nobody is told
+		return oldest.Acks0 && w.core.LacksReplicas()
+	case isMark:
+		return w.brokenSearches >= maxBrokenMarkSearches
+	case followersLag: // its client does not want to wait for the followers
 		return oldest.Acks0 || oldest.Acks != -1
 	}
 	return w.brokenSearches >= maxBrokenSearches

@@ -121,6 +121,11 @@ type Part struct {
 	AcksRaised bool
 	MayLower   bool // see core.Part
 
+	// NeedsMark is set if a fresh part must go without a producer id.
+	NeedsMark bool
+	// FirstTimestamp is the oldest timestamp of a refill's first attempt, whose records may have got newer ones since.
+	FirstTimestamp int64
+
 	Origin     core.Origin
 	Stamp      core.Stamp
 	Before     int32 // how many records of its joined batch come before it
@@ -441,7 +446,7 @@ func (s *Set) describe(p *Part) core.Part[*Part] {
 	c := core.Part[*Part]{
 		Part: p, Origin: p.Origin, Records: h.RecordCount, Bytes: len(p.Batch), Codec: p.Codec(),
 		Remembered: since + int64(max(0, min(left, trustedIdleness))), Stamp: p.Stamp, Before: p.Before,
-		Acks: p.Acks, Acks0: p.usesAcks0(), MayLower: p.MayLower,
+		Acks: p.Acks, Acks0: p.usesAcks0(), MayLower: p.MayLower, NeedsMark: p.NeedsMark,
 	}
 	switch {
 	// Attributes other than the codec hold for a whole batch, so they would spread to the other parts.

@@ -25,7 +25,8 @@ func readCleanedTopics(t *testing.T, cluster *kafka.Cluster, libraries []library
 		empty     int // batches
 	}{
 		{"twin", cluster.Bootstrap(), 0},
-		{"through", []string{startWithLogin(t, cluster).Bootstrap()}, smallValues},
+		{"through", []string{startWithLogin(t, cluster).Bootstrap()}, 0},
+		{"ruled", []string{startWithLogin(t, cluster, "IDEMPOTENCY_KEYS=*-ruled header:id enforce").Bootstrap()}, smallValues},
 		{"excepted", []string{startWithLogin(t, cluster, "STAMP_EXCEPT=*-excepted").Bootstrap()}, 0},
 	}
 	for _, l := range libraries {

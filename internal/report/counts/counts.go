@@ -36,7 +36,6 @@ type Messages struct {
 	LeftForStore    atomic.Bool // a client has gone while its write waited there; its reader resets it
 	ConflictSamples Samples
 	RepeatSamples   Samples // the other skipped records
-	StampedTopics   Topics  // where messages were stored with a producer id that their client had not sent
 }
 
 // Stopped returns how many duplicates Kafka alone would have stored.

@@ -8,6 +8,9 @@ const (
 	ConsumersPage    = "docs/compacted.md#consumers-that-stop"
 )
 
+// LetItRead says what Oncegate needs to protect a topic without producer ids.
+const LetItRead = "let Oncegate log in with a user of its own that has READ on the topic, on Kafka 2.8 or newer"
+
 // WhyExcepted is the reason in a producer's row that goes with TopicIsExcepted.
 const WhyExcepted = "sends no producer id, and the topic is in STAMP_EXCEPT"
 
@@ -41,19 +44,19 @@ var (
 	// consumer's fault.
 	CompactedIsStamped = aboutRetries.declare(Kind{
 		Text:   "Oncegate adds producer ids on a compacted topic; after Kafka has cleaned it, consumers can stop if they use " + FailingConsumers,
-		Remedy: "if the topic has such a consumer, name it in STAMP_EXCEPT, and enforce no rule on it (" + ConsumersPage + ")",
+		Remedy: "if the topic has such a consumer, enforce no rule on it; then give Oncegate READ on it, or name it in STAMP_EXCEPT (" + ConsumersPage + ")",
 		Level:  Info,
 		Ends:   Restart,
 		Logged: AsInfo,
-		Help:   "If one of [these libraries](../compacted.md#consumers-that-stop) reads the topic, name it in `STAMP_EXCEPT`. Otherwise do nothing",
+		Help:   "If one of [these libraries](../compacted.md#consumers-that-stop) reads the topic, enforce no rule on it, and give Oncegate's user READ, or name the topic in `STAMP_EXCEPT`. Otherwise do nothing",
 	})
 	TopicIsExcepted = aboutRetries.declare(Kind{
-		Text:   "a topic is in STAMP_EXCEPT, so its retries are not protected, unless the producer has idempotence",
-		Remedy: "take the topic out of STAMP_EXCEPT once none of its consumers needs that (" + ConsumersPage + ")",
+		Text:   "a topic is in STAMP_EXCEPT, and Oncegate can't read it, so its retries are not protected, unless the producer has idempotence",
+		Remedy: LetItRead + " (" + ConsumersPage + ")",
 		Level:  Info,
 		Ends:   RuleIsNew,
 		Logged: AsInfo,
-		Help:   "Nothing, while [a consumer needs the exception](../compacted.md#consumers-that-stop). A retry may be stored twice, as with Kafka alone",
+		Help:   "Give Oncegate's own user [READ on the topic](../compacted.md#consumers-that-stop). Until then, a retry may be stored twice, as with Kafka alone",
 	})
 	RuleStampsExcepted = aboutRetries.declare(Kind{
 		Text:   "a topic is in STAMP_EXCEPT, but its enforced rule needs producer ids, so Oncegate still adds them",
@@ -151,7 +154,7 @@ var (
 		Remedy: "give the user that the brokers see READ on the topic",
 		Level:  NotProtected,
 		Ends:   QuietHour,
-		Help:   "A broker has restarted, and no longer knows the batch. Give Kafka's user [READ on the topic](../security.md#rights)",
+		Help:   "A broker has restarted, and no longer knows the batch, or the topic gets no producer ids. Give Kafka's user [READ on the topic](../security.md#rights)",
 	})
 	OutOfOrderUnreadable = aboutRetries.declare(Kind{
 		Text:   "can't read from the topic whether a batch that Kafka calls out of order is stored; the client gets Kafka's error, and may store it twice",

@@ -51,6 +51,9 @@ func (b *Broker) noteRights(topic uint32, all rights) {
 		b.rights = make(map[uint32]access)
 	}
 	b.rights[topic] = access{all.to(kmsg.ACLOperationWrite), all.to(kmsg.ACLOperationRead)}
+	if !b.client.SASLPassthrough.Load() {
+		b.client.Topics.NoteReadable(topic, b.rights[topic].read == granted)
+	}
 }
 
 // ListsRead reports whether the broker has listed the user's rights for a batch's topic, and READ is among them.

@@ -36,6 +36,8 @@ type Table struct {
 	// invented is the memory of the topics that Handle has added since forgetInvented.
 	invented int
 
+	readable map[uint32]bool // see NoteReadable; guarded by mu
+
 	logs [16]logShard // see WithLog
 
 	refusesStamps    sync.Map // see RefuseStamps; by handle
@@ -72,7 +74,7 @@ var handles atomic.Uint32
 
 // New returns a table without topics.
 func New() *Table {
-	return &Table{byName: make(map[string]topic), byID: make(map[[16]byte]topicID), live: make(map[uint32]string)}
+	return &Table{byName: make(map[string]topic), byID: make(map[[16]byte]topicID), live: make(map[uint32]string), readable: make(map[uint32]bool)}
 }
 
 // BelongTo reports whether these topics belong to the cluster with this id. If their cluster isn't known yet,
@@ -225,6 +227,7 @@ func (t *Table) Missing(name []byte) {
 // drop takes a handle out of use. The caller holds mu.
 func (t *Table) drop(handle uint32, nameLen int) {
 	delete(t.live, handle)
+	delete(t.readable, handle)
 	t.refusesStamps.Delete(handle)
 	t.changes.Add(1)
 	t.held -= topicBytes + nameLen
@@ -243,6 +246,22 @@ func (t *Table) RefusesStamps(part *wire.ProducePartition) bool {
 	}
 	_, is := t.refusesStamps.Load(t.Known(part.Topic, part.TopicID))
 	return is
+}
+
+// NoteReadable records whether Oncegate's own user is known to have READ on a topic.
+func (t *Table) NoteReadable(handle uint32, isReadable bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if _, ok := t.live[handle]; ok {
+		t.readable[handle] = isReadable
+	}
+}
+
+// IsReadable returns what NoteReadable has recorded.
+func (t *Table) IsReadable(handle uint32) bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.readable[handle]
 }
 
 // InUse reports whether some name or id still has this handle.
@@ -314,6 +333,7 @@ func (t *Table) newHandle(nameLen int) uint32 {
 		clear(t.byName)
 		clear(t.byID)
 		clear(t.live)
+		clear(t.readable)
 		t.held = topicBytes + nameLen
 		t.changes.Add(1)
 	}

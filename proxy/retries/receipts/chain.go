@@ -30,14 +30,14 @@ func (r *Table) SetLocation(c *stamp.Copy, l Location) {
 	}
 }
 
-// Near returns the offset that SetLocation has recorded, or −1.
-func (r *Table) Near(c *stamp.Copy) int64 {
+// LocationOf returns what SetLocation has recorded.
+func (r *Table) LocationOf(c *stamp.Copy) Location {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if l, ok := r.locations[c]; ok {
-		return l.Near
+		return l
 	}
-	return unknownOffset
+	return Location{Near: unknownOffset}
 }
 
 // find passes what a search has found to the core. held has the records of the batch at offset, and c begins after

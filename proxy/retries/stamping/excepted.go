@@ -7,11 +7,11 @@ import (
 	"github.com/oncegate/oncegate/proxy/produce/topics"
 )
 
-// On a compacted topic, Kafka's cleaner keeps an empty batch for each recent producer id, and some consumers can't read
-// past those. So the user can except topics. Their batches are forwarded as they are, and Oncegate never sends them again.
+// The user can except topics from producer ids. Their batches get marks where that is possible; see marks.go. Elsewhere they are
+// forwarded as they are, and Oncegate never sends them again.
 //
-// Two things still get stamps there: an enforced rule, which needs slots, and the batches that an earlier process has
-// left in flight. Without its stamp, such a batch could not be sent again.
+// Two things still get producer ids there: an enforced rule, which needs slots, and the batches that an earlier process has
+// left in flight with one.
 
 // excepts reports whether a batch's topic is known to be excepted.
 func (s *Step) excepts(part *wire.ProducePartition) bool {
@@ -36,17 +36,18 @@ func (s *Step) mayExcept(part *wire.ProducePartition, isAcks0 bool) bool {
 	return s.cfg.Except != "" && (!isAcks0 || s.cfg.RaiseAcks0) && s.canStamp(part)
 }
 
-// FindExcepted marks the excepted batches of p, after its topics were confirmed. If the broker has not named a topic, it
+// FindExcepted finds the excepted batches of p, after its topics were confirmed. If the broker has not named a topic, it
 // may be an excepted one. Its batch gets no stamp either, and the broker will almost surely refuse it.
 func (s *Step) FindExcepted(p *step.Request) {
 	for i := range p.Batches {
-		part := &s.view.Partitions[i]
-		p.Batches[i].IsExcepted = s.mayExcept(part, p.Acks0) && (s.nameOf(part) == "" || s.excepts(part))
+		b, part := &p.Batches[i], &s.view.Partitions[i]
+		b.IsExcepted = s.mayExcept(part, p.Acks0) && (s.nameOf(part) == "" || s.excepts(part))
+		b.NeedsMark = b.IsExcepted && s.canSearch(part)
 	}
 }
 
-// PassExcepted runs after Take. It keeps the excepted batches from overtaking their client's older ones, and from being
-// stored behind its newer ones. The error is ErrOvertaken, or the connection has ended.
+// PassExcepted runs after Take. It keeps the excepted batches without marks from overtaking their client's older ones, and
+// from being stored behind its newer ones. The error is ErrOvertaken, or the connection has ended.
 func (s *Step) PassExcepted(p *step.Request) error {
 	for i := range p.Batches {
 		if b := &p.Batches[i]; !b.IsExcepted || b.Disposition != step.Untracked {

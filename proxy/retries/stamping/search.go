@@ -66,7 +66,7 @@ func (s *Step) find(ctx context.Context, r *retry, c *stamp.Copy, search kafkalo
 		return log.Find(ctx, search)
 	}
 	near := search
-	near.From, near.Reach = s.cfg.Receipts.Near(c), resolver.Written
+	near.From, near.Reach = s.cfg.Receipts.LocationOf(c).Near, resolver.Written
 	if near.From >= 0 {
 		found, err = log.Find(ctx, near)
 		if found.Batch != nil || err != nil {

@@ -37,9 +37,11 @@ func (s *Step) fill(r *retry, v stamp.Verdict) {
 		f.err = err
 		return
 	}
+	at := s.cfg.Receipts.LocationOf(v.Copy)
 	s.conn.Lock()
 	s.set.Add(s.taken[r.index], &writer.Part{
 		Batch: some, Origin: core.Refill, Stamp: core.Stamp(v.Copy.Slot), Acks: -1, TimeoutMillis: step.RaisedTimeout,
+		Before: at.Before, Near: at.Near, FirstTimestamp: v.Copy.Oldest(),
 		Done: func(part *writer.Part) { f.result = part.Result },
 	})
 	s.set.Send()

@@ -37,7 +37,7 @@ type Config struct {
 	Stamp      bool         // if it is not set, only batches under a rule go to the writer
 	RaiseAcks0 bool         // if it is not set, the same holds for acks=0
 	LowerAcks  bool         // see lowered.go
-	Except     match.Topics // and for these topics; see excepted.go
+	Except     match.Topics // these topics get no producer id; see marks.go
 	Receipts   *receipts.Table
 	Journal    *journal.Journal // nil for none
 	Writers    *connections.Table
@@ -92,7 +92,7 @@ func (s *Step) Init(cfg *Config, client *step.Client, view *step.View, broker *a
 
 // WouldStamp reports whether a batch is expected to get a stamp even without a rule. It does not ask the brokers.
 func (s *Step) WouldStamp(part *wire.ProducePartition) bool {
-	return s.canStamp(part) && !s.excepts(part)
+	return s.canStamp(part) && (!s.excepts(part) || s.canSearch(part))
 }
 
 // canStamp is WouldStamp without a look at the excepted topics.
@@ -108,7 +108,8 @@ func (s *Step) canStamp(part *wire.ProducePartition) bool {
 // wants reports whether batch i is undecided, and should go to the writer.
 func (s *Step) wants(p *step.Request, i int) bool {
 	b := &p.Batches[i]
-	return b.Disposition == step.Untracked && (b.Rule != nil || !b.IsExcepted && (!p.Acks0 || s.cfg.RaiseAcks0) && s.WouldStamp(&s.view.Partitions[i]))
+	isPassed := b.IsExcepted && !b.NeedsMark
+	return b.Disposition == step.Untracked && (b.Rule != nil || !isPassed && (!p.Acks0 || s.cfg.RaiseAcks0) && s.WouldStamp(&s.view.Partitions[i]))
 }
 
 // isForWriter reports whether batch i is undecided, and findPlaces has found that it goes to the writer.
@@ -189,8 +190,14 @@ func (s *Step) Take(p *step.Request) error {
 	if len(p.Stamps) == 0 {
 		return nil
 	}
-	if err := s.openWriters(p); err != nil {
-		return err
+	for hasWaited := true; hasWaited; { // a topic may get another handle meanwhile
+		err := s.openWriters(p)
+		if err == nil {
+			hasWaited, err = s.chooseMarks(p)
+		}
+		if err != nil {
+			return err
+		}
 	}
 	for i := range p.Batches {
 		if !isForWriter(p, i) {
@@ -352,8 +359,10 @@ func (s *Step) partFor(p *step.Request, i int) writer.Part {
 	if p.AcksRaised && s.MayLower(p, i) {
 		allowLowering(&part)
 	}
-	if p.Batches[i].Rule != nil {
+	if b := &p.Batches[i]; b.Rule != nil {
 		part.Origin = core.Filtered
+	} else {
+		part.NeedsMark = b.NeedsMark && !s.cfg.Dialer.Emulates()
 	}
 	if p.Sent != nil { // the frame is read when the broker answers the other batches, so it must not change
 		part.Batch, part.Chunk, part.IsCopy = bytes.Clone(part.Batch), nil, true

@@ -11,6 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/batches"
@@ -190,7 +191,7 @@ func TestCompactedTopicWithFewRights(t *testing.T) {
 				Expect(t, "k=on again", dial().Produce(on), []Answer{{0, 0, c.offset}})
 				var remedies []string
 				for _, n := range r.Common.Notices.All() {
-					if strings.Contains(n.Kind.Text, "compacted") {
+					if strings.Contains(n.Kind.Text, "compacted") && n.Kind != notice.CompactedIsStamped {
 						step, _, _ := strings.Cut(n.Advice(), " (docs/")
 						remedies = append(remedies, strings.TrimSuffix(strings.TrimPrefix(step, "give the user "), " on the topic"))
 					}

@@ -24,7 +24,20 @@ const protected = "payments"
 
 func except(c *proxy.Config) { c.StampExcept = "*,!pay*" }
 
-func brokerWithBoth(t *testing.T) *kfake.Cluster { return NewBroker(t, kfake.SeedTopics(1, protected)) }
+// brokerWithBoth returns a broker that does not say that Oncegate may read. So an excepted topic can't get marks. Those that
+// do are tested in marks_test.go.
+func brokerWithBoth(t *testing.T) *kfake.Cluster {
+	return hideRights(NewBroker(t, kfake.SeedTopics(1, protected)))
+}
+
+// hideRights keeps a broker from listing a user's rights.
+func hideRights(broker *kfake.Cluster) *kfake.Cluster {
+	broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		req.(*kmsg.MetadataRequest).IncludeTopicAuthorizedOperations = false
+		return nil, nil, false
+	})
+	return broker
+}
 
 // toProtected returns a request with one batch for the protected topic.
 func toProtected(acks int16, values string) *kmsg.ProduceRequest {
@@ -217,19 +230,22 @@ func TestKilledWithAnExceptedBatch(t *testing.T) {
 // broker is slow to take them, and k=3 must wait for that, even if its client does not.
 func TestRestartAddsAnException(t *testing.T) {
 	t.Parallel()
-	for name, leaves := range map[string]bool{"the client waits": false, "the client leaves": true} {
-		t.Run(name, func(t *testing.T) {
+	for _, c := range []struct{ leaves, getsMarks bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
 			t.Parallel()
 			first, client, handled := NewUnansweredBehind(t, []bool{false, false})
 			client.Send(produceValues("1"))
 			client.Send(produceValues("2"))
 			Eventually(t, "both are in flight", handled)
+			if !c.getsMarks {
+				hideRights(first.Broker)
+			}
 			held, release := first.HoldOne(kmsg.Produce)
 			second := NewJournaled(t, first.Broker, first.Snapshot(t), except, Patient)
 			<-held
 			client = second.Dial(t)
 			id := client.Send(produceValues("3"))
-			if leaves {
+			if c.leaves {
 				client.Conn.Close()
 			}
 			// Meanwhile, a batch that has come later goes all the way.
@@ -239,7 +255,7 @@ func TestRestartAddsAnException(t *testing.T) {
 			}
 			Expect(t, "log while the broker is slow", other.Values(), "w")
 			release()
-			if !leaves {
+			if !c.leaves {
 				Expect(t, "k=3", AnswersOf(client.Receive(produceValues("3"), id)), []Answer{{0, 0, 3}})
 			}
 			Eventually(t, "all are stored", func() bool { return other.End(0) == 4 })
@@ -258,7 +274,7 @@ func TestExceptedValueEndsAnOlderReceipt(t *testing.T) {
 	one.Keyed, two.Keyed = true, true
 	first := NewJournaled(t, NewBroker(t), t.TempDir())
 	first.HangUp(t, first.Dial(t), one)
-	second := NewJournaled(t, first.Broker, first.Snapshot(t), except)
+	second := NewJournaled(t, hideRights(first.Broker), first.Snapshot(t), except)
 	second.Dial(t).Produce(ProduceRequest(9, 1, two))
 	second.Kill(t).Dial(t).Produce(ProduceRequest(9, 1, one))
 	Expect(t, "log", first.Values(t), "121")

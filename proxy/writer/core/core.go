@@ -21,6 +21,7 @@
 //
 // send.go decides what is sent, settle.go what a response means, and refusals.go what follows if the broker refuses a
 // batch. leaderless.go says how long a writer waits for a leader. Under a rule, a filter comes first; see filter.go.
+// marks.go has the rules for topics that must get no producer id.
 //
 // The package is a pure core: no sockets, goroutines, locks or clock. Times are nanoseconds on the caller's clock.
 // The rules are the dialogues in testdata.
@@ -50,8 +51,8 @@ const (
 	Fresh Origin = iota
 	// Inherited is a part that an earlier writer has sent. It keeps its stamp, and may be stored already.
 	Inherited
-	// Refill is a part for a slot that other records may fill. It keeps its stamp. The log is not searched for it,
-	// since only its owner can tell what the slot holds.
+	// Refill is a part for a slot that other records may fill. It keeps its stamp. The log is searched for it only
+	// if that is a mark, since only its owner can tell what the slot holds.
 	Refill
 	// Filtered is a part under a rule. It is not sent, but goes to the filter.
 	Filtered
@@ -76,6 +77,8 @@ type Part[T any] struct {
 	Remembered int64
 	// MaxParts limits the parts of a batch that contains this one. Zero means no limit.
 	MaxParts int
+	// NeedsMark is set if a fresh part must go without a producer id.
+	NeedsMark bool
 
 	// The caller sets these two unless the part is Fresh. Otherwise Send does.
 	Stamp  Stamp
@@ -138,6 +141,8 @@ type batch[R any] struct {
 	// attempt. See forgotten.go.
 	hasExpired bool
 	mustLook   bool
+
+	lateAttempt lateAttempt
 }
 
 // Batch describes a batch that has a stamp.
@@ -220,6 +225,11 @@ type Writer[T, R any] struct {
 	needsID bool
 	// tickets is the last ticket. None is given out twice, so a late response can't be taken for that to a newer attempt.
 	tickets Ticket
+	// waitedFor is the last mark whose late attempt was waited for. That pause counts for the other marks of its epoch, too.
+	waitedFor Stamp
+	// lastMark is that of the last inherited batch that is stored, and lastMarkAt is its offset; see SearchFrom.
+	lastMark   Stamp
+	lastMarkAt int64
 	// lastSentAt is the time from which Plan counts the gap to the next batch.
 	lastSentAt int64
 
@@ -268,7 +278,7 @@ func (w *Writer[T, R]) Need() Need {
 		return Nothing
 	case waiting[0].Origin == Filtered:
 		return Filter
-	case w.usable || waiting[0].Origin != Fresh:
+	case waiting[0].Origin != Fresh || w.canStamp(&waiting[0]):
 		return Nothing
 	case w.needsID || w.mayRecur:
 		return ProducerID
@@ -280,6 +290,9 @@ func (w *Writer[T, R]) Need() Need {
 func (w *Writer[T, R]) Begin(producerID int64, epoch int16) {
 	w.next, w.usable = Stamp{ProducerID: producerID, Epoch: epoch}, true
 	w.needsID, w.mayRecur = false, false
+	if waiting := w.Waiting(); len(waiting) > 0 && waiting[0].NeedsMark {
+		w.next = firstMark(producerID, epoch)
+	}
 }
 
 // EndEpoch makes the next batch wait for those in flight, and take a new epoch.

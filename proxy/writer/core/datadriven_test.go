@@ -30,7 +30,8 @@ type dialogue struct {
 var (
 	codes = map[string]int16{
 		"NONE": 0, "REQUEST_TIMED_OUT": 7, "NOT_LEADER_OR_FOLLOWER": 6, "MESSAGE_TOO_LARGE": 10, "NOT_ENOUGH_REPLICAS": 19,
-		"OUT_OF_ORDER_SEQUENCE_NUMBER": 45, "UNKNOWN_PRODUCER_ID": 59, "INVALID_RECORD": 87,
+		"NOT_ENOUGH_REPLICAS_AFTER_APPEND": 20,
+		"OUT_OF_ORDER_SEQUENCE_NUMBER":     45, "UNKNOWN_PRODUCER_ID": 59, "INVALID_RECORD": 87,
 		"UNKNOWN_SERVER_ERROR": -1, "UNKNOWN_TOPIC_OR_PARTITION": 3, "UNSUPPORTED_FOR_MESSAGE_FORMAT": 43, "POLICY_VIOLATION": 44,
 	}
 	outcomes = map[Outcome]string{Stored: "stored", NotStored: "not stored", InDoubt: "in doubt", Unstamped: "waits again"}
@@ -63,11 +64,21 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 				p.Acks, p.Acks0 = -1, true
 			}
 			p.MayLower = td.HasArg("raised")
+			p.NeedsMark = td.HasArg("mark") && td.Cmd == "part"
 			if td.HasArg("rule") {
 				p.Origin = Filtered
 			}
 			if td.Cmd == "inherit" {
 				p.Origin, p.Stamp, p.Before = Inherited, Stamp{3, 0, int32(number("seq", 0) + i)}, int32(i)
+			}
+			if td.Cmd == "inherit" && td.HasArg("mark") {
+				p.Stamp.ProducerID = -1
+			}
+			if td.HasArg("alone") {
+				p.Before = 0
+			}
+			if td.HasArg("refill") {
+				p.Origin = Refill
 			}
 			d.w.Add(p)
 		}
@@ -159,7 +170,14 @@ func (d *dialogue) goOn() {
 	}
 	switch d.w.Need() {
 	case Search:
-		d.out = append(d.out, "search the log")
+		if pause := d.w.SearchPause(); pause > 0 {
+			d.out = append(d.out, fmt.Sprintf("wait %d ms", pause/millisecond))
+		}
+		line := "search the log"
+		if from := d.w.SearchFrom(); from >= 0 {
+			line += fmt.Sprint(" from offset ", from)
+		}
+		d.out = append(d.out, line)
 	case Filter:
 		parts, notBefore := d.w.BeginFilter(d.now)
 		line := "the filter takes"
@@ -197,6 +215,8 @@ func (d *dialogue) goOn() {
 		s := plan.Parts[0].Stamp
 		if plan.Bare {
 			line += " without a stamp"
+		} else if s.IsMark() {
+			line += fmt.Sprintf(" with the mark %d/%d", s.Epoch, s.First)
 		} else {
 			line += fmt.Sprintf(" as %d/%d/%d", s.ProducerID, s.Epoch, s.First)
 		}

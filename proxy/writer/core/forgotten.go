@@ -33,6 +33,9 @@ func (w *Writer[T, R]) lookBeforeResending() {
 // whether the first of some waiting parts must be looked for in the log instead. The later parts of its epoch count too: if one
 // of them is too old, the broker has forgotten the earlier ones with it.
 func (w *Writer[T, R]) mustLookFor(parts []Part[T], now int64) bool {
+	if parts[0].Stamp.IsMark() {
+		return true
+	}
 	for i := range parts {
 		p := &parts[i]
 		if p.Origin != Inherited || !p.Stamp.sameEpoch(parts[0].Stamp) {
@@ -48,7 +51,11 @@ func (w *Writer[T, R]) mustLookFor(parts []Part[T], now int64) bool {
 // Look takes the place of Send for a plan with MustLook. The writer then needs a Search.
 func (w *Writer[T, R]) Look(plan Plan[T]) {
 	w.addBatch(plan.Parts)
-	w.batches[0].mustLook = true
+	b := &w.batches[0]
+	b.mustLook = true
+	if b.Stamp.IsMark() && !b.Stamp.sameEpoch(w.waitedFor) {
+		b.lateAttempt = unanswered
+	}
 	w.settle()
 }
 

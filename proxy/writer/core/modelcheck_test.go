@@ -41,6 +41,15 @@ var (
 	unfenced    = small{parts: 4, faults: 2, redpanda: true, ownLogin: true}
 	backfill    = small{parts: 4, faults: 2, restarts: 1, kills: 1, backfill: true}
 	ruledOld    = small{parts: 4, faults: 2, restarts: 1, ruled: 0b11111, backfill: true}
+	marks       = small{parts: 4, faults: 3, restarts: 1, marked: 0b11111}
+	marksKilled = small{parts: 4, faults: 2, kills: 1, marked: 0b11111}
+	marksLate   = small{parts: 4, faults: 2, kills: 1, marked: 0b11111, veryLate: true}
+	cleaned     = small{parts: 4, faults: 1, kills: 1, cleanings: 1, marked: 0b11111}
+	switching   = small{parts: 4, faults: 2, restarts: 1, marked: 0b00110}
+	marksRuled  = small{parts: 4, faults: 2, marked: 0b11001, ruled: 0b00110}
+	marksRefuse = small{parts: 4, faults: 2, invalid: 2, marked: 0b11111}
+	marksRaised = small{parts: 4, faults: 3, acks: "rrarr", marked: 0b11111}
+	marksAcks0  = small{parts: 4, faults: 3, acks: "00a0a", marked: 0b11111}
 	wide        = small{parts: 7, restarts: 1}
 )
 
@@ -59,7 +68,10 @@ func TestModelCheck_Slow(t *testing.T) {
 		"followers that fail":           raised,
 		"a codec that the broker lacks": otherCodec, "a broker that takes no stamps": unstampable,
 		"a backfill": backfill, "a backfill under a rule": ruledOld,
-		"Redpanda": redpanda, "Redpanda and a client's own login": unfenced,
+		"marks": marks, "marks and a kill": marksKilled, "marks that arrive very late": marksLate, "marks and the cleaner": cleaned,
+		"marks for a while": switching, "marks and a rule": marksRuled, "marks and an invalid part": marksRefuse, "marks and acks=0": marksAcks0,
+		"marks and raised acks": marksRaised,
+		"Redpanda":              redpanda, "Redpanda and a client's own login": unfenced,
 	}
 	for name, s := range worlds {
 		if *full {
@@ -87,6 +99,9 @@ func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
 		"a slot in doubt gets other records":               with(ruled, slotUsedAgain),
 		"a refusal counts for all parts of a slot":         with(halving, refusalForAll),
 		"an old batch goes again without a search":         with(backfill, resentBlindly),
+		"one search proves that a mark is missing":         with(marks, oneSearchIsProof),
+		"two marks are in flight":                          with(marks, marksInFlight),
+		"a mark stays before one that was cleaned away":    with(cleaned, laterMarkCounts),
 		"acks=all is joined to acks=1":                     with(mixedAcks, acksJoined),
 		"a writer stays at acks=1":                         with(lowering, acksStayLow),
 		"a final error fails all parts":                    with(final, finalForAll),

@@ -84,7 +84,7 @@ func (w *Writer[T, R]) Plan(now int64) Plan[T] {
 		return plan
 	}
 	// A new batch needs room among the last five, since a broker would not recognise the retry of an older one.
-	if len(parts) == 0 || len(w.batches) == MaxInFlight || parts[0].Origin == Filtered || parts[0].Origin == Fresh && !w.usable {
+	if len(parts) == 0 || len(w.batches) == MaxInFlight || parts[0].Origin == Filtered || parts[0].Origin == Fresh && !w.canStamp(&parts[0]) {
 		return Plan[T]{}
 	}
 	// Batches in flight have one origin, since their errors are handled differently; see decide.
@@ -127,7 +127,7 @@ func (w *Writer[T, R]) stampOf(p *Part[T]) Stamp {
 // Only a success under the same epoch shows that it has. So a first batch goes alone. So does a batch behind one with old
 // timestamps: a broker expires a producer by the timestamps of its last batch.
 func (w *Writer[T, R]) mayFollow(s Stamp, now int64) bool {
-	if w.Serial || !s.sameEpoch(w.trusted) || now >= w.trustedUntil || w.IsOverdue(now) {
+	if w.Serial || s.IsMark() || !s.sameEpoch(w.trusted) || now >= w.trustedUntil || w.IsOverdue(now) {
 		return false
 	}
 	for i := range w.batches {
@@ -182,7 +182,8 @@ func (w *Writer[T, R]) joinable(parts []Part[T]) (n int, isFull bool) {
 
 // isLike reports whether two parts may share a batch. A batch has only one value of acks.
 func (p *Part[T]) isLike(other *Part[T]) bool {
-	return p.Origin == other.Origin && p.Acks == other.Acks && p.Acks0 == other.Acks0 && p.MayLower == other.MayLower
+	hasSameAcks := p.Acks == other.Acks && p.Acks0 == other.Acks0 && p.MayLower == other.MayLower
+	return p.Origin == other.Origin && p.NeedsMark == other.NeedsMark && hasSameAcks
 }
 
 // joinedBefore returns how many of some stamped parts were in one batch with the first.
@@ -212,7 +213,7 @@ func (w *Writer[T, R]) Send(plan Plan[T], now int64) Ticket {
 	if plan.Again {
 		b := &w.batches[plan.batch]
 		// The partition exists after all. So a broker that did not know it may have led it until just after the append.
-		b.inDoubt = b.inDoubt || b.meaning().Cause == produceerr.NoTopic
+		b.inDoubt = b.inDoubt || b.hasMetNoTopic()
 		b.resent = true
 	} else {
 		w.addBatch(plan.Parts)
@@ -226,6 +227,8 @@ func (w *Writer[T, R]) Send(plan Plan[T], now int64) Ticket {
 	w.lastSentAt = now
 	return b.ticket
 }
+
+func (b *batch[R]) hasMetNoTopic() bool { return b.meaning().Cause == produceerr.NoTopic }
 
 func (w *Writer[T, R]) addBatch(parts []Part[T]) {
 	var b batch[R]
@@ -243,7 +246,7 @@ func (w *Writer[T, R]) addBatch(parts []Part[T]) {
 		b.Records += p.Records
 		b.remembered = max(b.remembered, p.Remembered)
 	}
-	if w.next.First >= MaxSequence {
+	if w.next.First >= MaxSequence && !w.next.IsMark() {
 		w.usable = false
 	}
 	w.batches = append(w.batches, b)

@@ -68,6 +68,9 @@ func (w *Writer[T, R]) Respond(t Ticket, r Response[R], now int64) (seekLeader b
 	b.response, b.hasExpired = r, now >= b.remembered
 	// A request whose connection has ended may still lie in a socket, and reach the broker at any later time.
 	w.mayRecur = w.mayRecur || r.Lost && b.Origin == Fresh
+	if r.Lost && b.Stamp.IsMark() {
+		b.lateAttempt, w.waitedFor = unanswered, Stamp{}
+	}
 	if !b.isLowered {
 		w.lacksReplicas = produceerr.LacksReplicas(r.Code)
 	}
@@ -172,6 +175,8 @@ func (w *Writer[T, R]) decide(b *batch[R]) {
 	switch {
 	case b.needsLowering():
 		w.lower()
+	case w.missesFollowers(b) && b.isMarkAtLeader():
+		b.progress, b.isLowered = stored, true
 	case w.missesFollowers(b), w.willRetry(&b.response):
 		w.rewind()
 		w.lookBeforeResending()
@@ -221,7 +226,7 @@ func (w *Writer[T, R]) rewind() {
 	for i := range w.batches {
 		b := &w.batches[i]
 		b.inDoubt = b.inDoubt || b.progress == stored
-		b.progress, b.searched, b.mustLook = unsent, 0, false
+		b.progress, b.searched, b.mustLook = unsent, 0, b.mayBeMarkedInLog()
 	}
 }
 
@@ -229,6 +234,9 @@ func (w *Writer[T, R]) rewind() {
 func (w *Writer[T, R]) answerOldest(o Outcome) {
 	b := &w.batches[0]
 	w.mayRecur = w.mayRecur || o == InDoubt && b.Origin == Fresh
+	if o == Stored && b.Origin == Inherited && b.Stamp.IsMark() {
+		w.lastMark, w.lastMarkAt = b.Stamp, b.response.Offset
+	}
 	parts := w.parts.all()[:b.Parts]
 	before := parts[0].Before // an inherited batch may lack its first parts
 	for i := range parts {
@@ -258,7 +266,7 @@ func (w *Writer[T, R]) Reserve() []Part[T] {
 		return nil
 	}
 	waiting, reserved := w.Waiting(), 0
-	for w.usable && w.inFilter == 0 && reserved < len(waiting) && waiting[reserved].Origin == Fresh && !waiting[reserved].Acks0 {
+	for w.inFilter == 0 && reserved < len(waiting) && waiting[reserved].Origin == Fresh && !waiting[reserved].Acks0 && w.canStamp(&waiting[reserved]) {
 		n, _ := w.joinable(waiting[reserved:])
 		w.addBatch(waiting[reserved : reserved+n])
 		reserved += n
@@ -324,7 +332,7 @@ const (
 // Unsettled returns the batches to search for, oldest first. The first has the first parts.
 func (w *Writer[T, R]) Unsettled() (all []Batch) {
 	for i := range w.batches {
-		if b := &w.batches[i]; b.inDoubt && b.progress != stored {
+		if b := &w.batches[i]; (b.inDoubt || b.mustLook) && b.progress != stored {
 			all = append(all, b.Batch)
 		}
 	}
@@ -349,12 +357,15 @@ func (w *Writer[T, R]) Found(s Stamp, r Response[R]) {
 
 // NotFound records that a search has not found the oldest batch, which has this stamp. If the search came before a resend, all
 // batches are now sent again. If it came after a broker's refusal, decide goes on with that error.
+//
+// A batch with a mark may need another search first; see missMark.
 func (w *Writer[T, R]) NotFound(s Stamp, why Searched) {
-	if !w.searching || w.batches[0].Stamp != s {
+	if !w.searching || w.batches[0].Stamp != s || s.IsMark() && !w.missMark(why) {
 		return
 	}
 	if w.IsSearchBeforeResend() { // the later batches must follow it, so none of them is looked for
 		w.rewind()
+		w.batches[0].mustLook = false
 	} else {
 		w.batches[0].searched = why
 	}

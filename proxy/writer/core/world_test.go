@@ -23,6 +23,9 @@ type small struct {
 	unreadable  bool   // the user lacks READ
 	ownLogin    bool   // the writer can't retry
 	ruled       uint   // a bit for each part that is under a rule
+	marked      uint   // a bit for each part that needs a mark
+	cleanings   int    // in which Kafka's cleaner removes a batch, since a later one has newer values
+	veryLate    bool   // a request of an old connection may arrive even after the pause between two searches
 	acks        string // what each part's client asks for: 0, 1, r for a 1 that is raised, or a for all; "" means all
 	finals      int    // errors that no client retries, and that have nothing to do with the records
 	invalidCode int16  // the error for the invalid part, if it is not INVALID_RECORD
@@ -51,6 +54,9 @@ const (
 	epochRaised
 	offsetIsProof
 	resentBlindly
+	oneSearchIsProof
+	marksInFlight
+	laterMarkCounts
 )
 
 const (
@@ -76,6 +82,8 @@ type write struct {
 	ticket Ticket
 	offset int64
 	acks   int16
+
+	isCleaned bool // no search finds it
 }
 
 var noStamp = Stamp{-1, -1, -1}
@@ -171,6 +179,7 @@ func (w *world) key() string {
 		for _, x := range all {
 			stamp(x.stamp)
 			put(int(x.acks))
+			flags(x.isCleaned)
 			k = append(k, x.parts...)
 		}
 		put()
@@ -179,7 +188,10 @@ func (w *world) key() string {
 	put(w.faults, w.restarts, w.losses, w.kills, w.added, int(w.nextID), int(w.epoch), c.stamped, c.refusedIDs)
 	flags(w.mayDouble, c.usable, c.searching, c.failing, c.needsID, c.trustedUntil > 0, c.told != nil)
 	flags(w.mayHaveFailed, w.filter.hasPut, c.mayRecur, w.staysLow, w.onlyLossCounts)
-	put(w.finals, int(c.refusedAlone))
+	put(w.finals, int(c.refusedAlone), w.cleanings)
+	stamp(c.waitedFor)
+	stamp(c.lastMark)
+	put(int(c.lastMarkAt))
 	for part, s := range w.seen {
 		if w.outcomes[part] == Undecided {
 			put(int(s.acks))
@@ -199,7 +211,7 @@ func (w *world) key() string {
 	}
 	for _, b := range c.batches {
 		stamp(b.Stamp)
-		put(b.Parts, int(b.progress), int(b.response.Code), int(b.response.Offset), int(b.searched))
+		put(b.Parts, int(b.progress), int(b.response.Code), int(b.response.Offset), int(b.searched), int(b.lateAttempt))
 		flags(b.inDoubt, b.isLowered, b.isBare(), b.hasExpired, b.mustLook)
 	}
 	for _, x := range w.requests {
@@ -269,6 +281,13 @@ func (w *world) actions() (all []model.Action) {
 		}
 		w.kill()
 	})
+	// In the journal, batches of different epochs may be those of different connections, which have no order.
+	hasOneEpoch := w.marked != 0 && w.epoch == 0
+	add(w.kills > 0 && hasOneEpoch && len(w.w.Parts()) > 0 && w.outcomes[0] == Stored, true, "Oncegate is killed before any success is written", w.killEarly)
+	add(w.cleanings > 0 && len(w.log) > 1, true, "the cleaner removes the first batch", func() {
+		w.cleanings--
+		w.log[0].isCleaned, w.mayDouble = true, true
+	})
 	return append(all, w.filterActions()...)
 }
 
@@ -302,6 +321,7 @@ func (w *world) add() {
 	if w.asked(w.added) == 1 && !p.MayLower && w.bug != acksJoined {
 		p.Acks = 1
 	}
+	p.NeedsMark = w.marked&(1<<w.added) != 0
 	if w.ruled&(1<<w.added) != 0 {
 		p.Origin = Filtered
 	}
@@ -321,6 +341,9 @@ func (w *world) begin() {
 func (w *world) plan() Plan[int] {
 	if w.bug == firstNotAlone {
 		w.w.trusted, w.w.trustedUntil = w.w.next, alwaysRemembers
+	}
+	if waiting := w.w.Waiting(); w.bug == marksInFlight && len(w.w.batches) == 1 && w.w.InFlight() == 1 && len(waiting) > 0 {
+		return Plan[int]{Parts: waiting[:1], Acks: -1, batch: 1}
 	}
 	return w.w.Plan(0)
 }
@@ -392,7 +415,7 @@ func (w *world) append(x write) response {
 			return r
 		}
 	}
-	if x.stamp == noStamp {
+	if x.stamp.IsMark() { // or it has no stamp at all
 		x.ticket, x.offset = 0, int64(len(w.records()))
 		w.log = append(w.log, x)
 		return response{Offset: x.offset}
@@ -518,12 +541,37 @@ func (w *world) search() {
 		w.w.NotFound(all[0].Stamp, Unreadable)
 		return
 	}
+	if w.bug == oneSearchIsProof {
+		w.w.batches[0].lateAttempt = noLateAttempt
+	}
+	if w.w.SearchPause() > 0 { // what has not arrived by now never will
+		w.onlyLossCounts = w.onlyLossCounts || w.veryLate && len(w.strays) > 0
+		w.strays = slices.DeleteFunc(w.strays, func(x write) bool { return x.stamp.IsMark() && !w.veryLate })
+	}
+	from := w.w.SearchFrom()
+	isShown := func(x write) bool { return !x.isCleaned && (x.offset >= from || w.bug == laterMarkCounts) }
 	for n, b := range slices.Backward(all) {
-		at := slices.IndexFunc(w.log, func(x write) bool { return x.stamp == b.Stamp && len(x.parts) == int(b.Records) })
+		at := slices.IndexFunc(w.log, func(x write) bool { return x.stamp == b.Stamp && len(x.parts) == int(b.Records) && isShown(x) })
 		if at >= 0 {
 			w.w.Found(b.Stamp, response{Offset: w.log[at].offset})
 		} else if n == 0 {
 			w.w.NotFound(b.Stamp, Absent)
+		}
+	}
+}
+
+// killEarly is kill, but the journal still has the stored parts, too.
+func (w *world) killEarly() {
+	w.kill()
+	for _, x := range slices.Backward(w.log) {
+		for i, part := range slices.Backward([]byte(x.parts)) {
+			if w.outcomes[part] != Stored {
+				continue
+			}
+			w.outcomes[part] = Undecided
+			p := Part[int]{Part: int(part), Origin: Inherited, Acks: -1, Records: 1, Stamp: x.stamp, Before: int32(i), Remembered: w.remembered()}
+			p.Stamp.First += p.Before
+			w.w.parts.pushFront(p)
 		}
 	}
 }

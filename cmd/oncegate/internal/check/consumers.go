@@ -9,13 +9,24 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
-// stamps reports whether batches without a producer id get one on a topic without a rule.
-func (p *Plan) stamps(topic string) bool { return p.Stamp && !p.StampExcept.Has(topic) }
+// stamps reports whether batches without a producer id get a stamp on a topic without a rule.
+func (p *Plan) stamps(t *topic) bool {
+	return p.Stamp && (!p.StampExcept.Has(t.name) || t.takesMarks())
+}
+
+// takesMarks reports whether Oncegate can protect a topic without producer ids. Kafka must list READ among its rights, which
+// Oncegate asks for together with the topic's id.
+func (t *topic) takesMarks() bool { return !t.lacksID && t.rights >= 0 && !t.lacks(read) }
+
+// protectsExcepted reports whether the check has seen topics, and STAMP_EXCEPT costs none of them its protection.
+func (c *checker) protectsExcepted() bool {
+	return len(c.topics) > 0 && !slices.ContainsFunc(c.topics, func(t topic) bool { return !t.lacks(write) && !c.plan.stamps(&t) })
+}
 
 const (
 	seeConsumers   = " (" + notice.ConsumersPage + ")"
-	exceptedText   = "STAMP_EXCEPT has %s: there, the retries of producers without idempotence are not protected"
-	exceptedRemedy = "keep the exception only for topics whose consumers need it" + seeConsumers
+	exceptedText   = "STAMP_EXCEPT has %s, which Oncegate can't read: there, the retries of producers without idempotence are not protected"
+	exceptedRemedy = notice.LetItRead + seeConsumers
 )
 
 // checkConsumers names the compacted topics that would get Oncegate's producer ids, and those that STAMP_EXCEPT leaves
@@ -36,6 +47,7 @@ func (c *checker) checkConsumers(all []topic) {
 		case isEnforced && harmsConsumers:
 			ruled = append(ruled, t.name)
 		case !c.plan.Stamp: // checkStamps has said what that means
+		case t.takesMarks():
 		case isExcepted:
 			excepted = append(excepted, t.name)
 		case harmsConsumers:
@@ -49,10 +61,10 @@ func (c *checker) checkConsumers(all []topic) {
 		}
 	}
 	const mayStop = ": consumers can then stop if they use " + notice.FailingConsumers
-	note(stamped, "Kafka compacts %s, and Oncegate would add producer ids there"+mayStop,
-		"if such a consumer reads a topic that is written through Oncegate, name the topic in STAMP_EXCEPT")
+	note(stamped, "Kafka compacts %s, which Oncegate can't read, so it would add producer ids there"+mayStop,
+		notice.LetItRead+"; or, if such a consumer reads the topic, name it in STAMP_EXCEPT")
 	note(ruled, "Kafka compacts %s, and an enforced rule adds producer ids there"+mayStop,
-		"if such a consumer reads the topic, change its rule to observe, and name it in STAMP_EXCEPT")
+		"if such a consumer reads the topic, change its rule to observe")
 	note(exceptedInVain, "STAMP_EXCEPT has %s, but an enforced rule needs producer ids, so Oncegate still adds them there",
 		"if the consumers use "+notice.FailingConsumers+", change the rule to observe; otherwise take the topic out of STAMP_EXCEPT")
 	reportTopics(excepted, c.Note, exceptedText, exceptedRemedy)

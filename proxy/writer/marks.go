@@ -1,0 +1,62 @@
+package writer
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+)
+
+// For a batch with a mark, the search takes the place of the broker's own check; see core/marks.go.
+
+// findMark is Reader.Find for a batch with a mark. The writer's last success may be long ago, and others may have written much
+// since. So a long search leaves out what is older than the batch.
+func findMark(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (kafkalog.Found, error) {
+	hasTimestamp := s.Likely.UnixMilli() >= 0
+	if !hasTimestamp {
+		s.From = max(0, s.From)
+	}
+	s.Reads = briefSearchReads
+	found, err := log.Find(ctx, s)
+	if !errors.Is(err, kafkalog.ErrTooMuch) || !hasTimestamp {
+		return found, err
+	}
+	recent, err := log.OffsetSince(ctx, s.Since.Add(-kafkalog.ClockSlack))
+	if err != nil {
+		return kafkalog.Found{}, err
+	}
+	s.From, s.Reads = max(s.From, recent), 0
+	return log.Find(ctx, s)
+}
+
+// lacksReplicas reports whether a partition is known to have fewer replicas in sync than acks=all needs. Older brokers let
+// consumers read such a partition's newest batches. So a search can find one that only the leader has.
+func lacksReplicas(ctx context.Context, log *kafkalog.Reader) bool {
+	resp, _ := log.Ask(ctx, aboutTopics([]string{log.Topic}, false))
+	meta, ok := resp.(*kmsg.MetadataResponse)
+	if !ok || len(meta.Topics) != 1 {
+		return false
+	}
+	all := meta.Topics[0].Partitions
+	at := slices.IndexFunc(all, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Partition == log.Index })
+	if at < 0 || len(all[at].ISR) >= len(all[at].Replicas) {
+		return false
+	}
+	const minInSync = "min.insync.replicas"
+	resp, _ = log.Ask(ctx, kafkalog.DescribeConfigsRequest([]string{log.Topic}, minInSync))
+	settings, ok := resp.(*kmsg.DescribeConfigsResponse)
+	if !ok || len(settings.Resources) != 1 {
+		return false
+	}
+	for _, one := range settings.Resources[0].Configs {
+		if one.Name == minInSync && one.Value != nil {
+			needed, _ := strconv.Atoi(*one.Value)
+			return len(all[at].ISR) < needed
+		}
+	}
+	return false
+}
