@@ -261,7 +261,7 @@ func (s *Set) Settle() {
 // isStuck reports whether a writer's leader is overdue, or not reached yet. A job gets more time. If it were cut short, its ids
 // would stay pending, and their retry would need several more round trips.
 func (w *Writer) isStuck(now int64) bool {
-	isOverdue := w.core.IsOverdue(now)
+	isOverdue := w.core.IsOverdue(now) || w.queuedFor(now) >= int64(silentAfter)
 	if w.job != nil {
 		isOverdue = w.silence(now) >= int64(silentAfter)
 	}

@@ -103,5 +103,5 @@ func (w *Writer) silence(now int64) int64 {
 	if w.isSearching {
 		return now - w.searchedAt
 	}
-	return w.core.Silence(now)
+	return max(w.core.Silence(now), w.queuedFor(now))
 }

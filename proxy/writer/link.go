@@ -35,9 +35,12 @@ type link struct {
 	// flights has the requests without a response, oldest first. A broker answers in that order.
 	flights  []*flight
 	next     *flight          // the Produce request that is being built
-	inNext   map[address]bool // its partitions; see admits
+	inNext   map[address]bool // its partitions; see hasPartition
 	jobs     []*Job           // those of its next round
 	response wire.ProduceResponse
+	queue    linkQueue
+	// missedAt is when a search has missed a mark here, and its pause has begun; see searchPause.
+	missedAt int64
 
 	// The other fields are for a set's own connections.
 	addr     string
@@ -187,6 +190,9 @@ func (l *link) end() {
 	for _, f := range unanswered {
 		for i := range f.batches {
 			if out := &f.batches[i]; !out.answered {
+				if out.hasMark {
+					s.cfg.markLostAt.Store(now)
+				}
 				s.respond(out, lost, true, now)
 				wasRetried = wasRetried || out.writer.busyAt >= 0 && out.writer.core.Retries
 			}

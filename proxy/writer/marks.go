@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -12,6 +13,19 @@ import (
 )
 
 // For a batch with a mark, the search takes the place of the broker's own check; see core/marks.go.
+
+// searchPause returns how long a writer waits before its search. The pause gives a broker time for the requests of connections
+// that have ended. So one is enough for all partitions on a link, until another such request is left behind.
+func (s *Set) searchPause(w *Writer, l *link, now int64) time.Duration {
+	pause := w.core.SearchPause()
+	if pause == 0 {
+		return 0
+	}
+	if l.missedAt <= s.cfg.markLostAt.Load() {
+		l.missedAt = now
+	}
+	return time.Duration(l.missedAt + pause - now)
+}
 
 // findMark is Reader.Find for a batch with a mark. The writer's last success may be long ago, and others may have written much
 // since. So a long search leaves out what is older than the batch.

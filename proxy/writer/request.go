@@ -50,7 +50,7 @@ func join(parts []core.Part[*Part]) (joined []byte, room *frame.Chunk, fewer int
 		r.batches = append(r.batches, parts[i].Part.Batch)
 		size += len(parts[i].Part.Batch)
 	}
-	room = frame.NewChunk(size + size/8)
+	room = frame.NewChunk(joinedRoom(size))
 	if parts[0].Origin == core.Inherited {
 		joined, fewer = records.JoinAgain(room.Bytes(), r.batches)
 	} else {
@@ -62,6 +62,9 @@ func join(parts []core.Part[*Part]) (joined []byte, room *frame.Chunk, fewer int
 	}
 	return joined, room, 0
 }
+
+// joinedRoom returns how large a batch usually gets at most, if its parts have size bytes.
+func joinedRoom(size int) int { return size + size/8 }
 
 // maxRequestBytes limits the requests of Oncegate's own. Azure Event Hubs allows little more, and a broker closes the
 // connection for a larger request without saying why.
@@ -75,12 +78,9 @@ const (
 
 // build adds a batch to the next request of a link. A request's first batch goes whatever its size.
 func (s *Set) build(l *link, out outgoing) {
-	size := len(out.records) + len(out.writer.Name) + batchOverhead
 	if f := l.next; f != nil {
-		first := &f.batches[0]
-		isAlike := first.writer.Version == out.writer.Version && first.acks == out.acks
-		fits := f.bytes+size <= maxRequestBytes || f.isPartOfClientsRequest(&out)
-		if !isAlike || !fits || !l.reservePartition(out.writer) {
+		fits := f.hasRoom(out.writer, len(out.records)) || f.isPartOfClientsRequest(&out)
+		if !fits || !l.mayShareRequest(out.writer, out.acks) {
 			s.postBuilt(l)
 		}
 	}
@@ -93,7 +93,19 @@ func (s *Set) build(l *link, out outgoing) {
 		l.next.whole = nil
 	}
 	l.next.batches = append(l.next.batches, out)
-	l.next.bytes += size
+	l.next.bytes += out.writer.sizeInRequest(len(out.records))
+}
+
+func (w *Writer) sizeInRequest(batchSize int) int { return batchSize + len(w.Name) + batchOverhead }
+
+func (f *flight) hasRoom(w *Writer, batchSize int) bool {
+	return f.bytes+w.sizeInRequest(batchSize) <= maxRequestBytes
+}
+
+// mayShareRequest reports whether a batch can go in the link's next request, which has one already.
+func (l *link) mayShareRequest(w *Writer, acks int16) bool {
+	first := &l.next.batches[0]
+	return first.writer.Version == w.Version && first.acks == acks && !l.hasPartition(w)
 }
 
 // request returns the client's request that has the batch as it is sent, or nil.
@@ -124,20 +136,17 @@ func (w *Writer) address() address {
 	return address{name: w.Name, index: w.Index}
 }
 
-// reservePartition takes the place of w's partition in the next request, which has a batch already. It returns false if that
-// place is taken. Several writers can have one partition: those of an earlier process's clients, or those of a topic and of its
-// successor. Kafka would store only one of their batches, and acknowledge all.
-func (l *link) reservePartition(w *Writer) bool {
-	if len(l.next.batches) == 1 {
-		if l.inNext == nil {
-			l.inNext = make(map[address]bool)
-		}
-		clear(l.inNext)
-		l.inNext[l.next.batches[0].writer.address()] = true
+// hasPartition reports whether the next request has a batch for w's partition. Several writers can have one partition: those of
+// an earlier process's clients, or those of a topic and of its successor. Kafka would store only one of their batches, and
+// acknowledge all.
+func (l *link) hasPartition(w *Writer) bool {
+	if l.inNext == nil {
+		l.inNext = make(map[address]bool)
 	}
-	isThere := l.inNext[w.address()]
-	l.inNext[w.address()] = true
-	return !isThere
+	for _, out := range l.next.batches[len(l.inNext):] { // the index is built only here, since most requests have one batch
+		l.inNext[out.writer.address()] = true
+	}
+	return l.inNext[w.address()]
 }
 
 // postBuilt posts the request that was built for a link, if there is one.
@@ -147,6 +156,7 @@ func (s *Set) postBuilt(l *link) {
 	}
 	f := l.next
 	l.next = nil
+	clear(l.inNext)
 	if slices.ContainsFunc(f.batches, func(out outgoing) bool { return out.again }) {
 		s.cfg.Stats.Resent.Add(1)
 	}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
@@ -53,6 +54,7 @@ func (s *Set) produced(l *link, f *flight, frame []byte) error {
 	}
 	var decoded []*wire.Details // only if a partition has more than numbers
 	now := s.cfg.Clock.Now()
+	l.queue.throttledUntil = now + int64(time.Duration(r.ThrottleMillis)*time.Millisecond)
 	for j := range r.Partitions {
 		resp := &r.Partitions[j]
 		out := f.find(resp)

@@ -26,7 +26,8 @@ import (
 // route is a writer's way to its leader.
 type route struct {
 	link     *link // where the next batch goes; nil if there is none
-	sentOn   *link // where the last batch went
+	sentOn   *link // where the last batch went, or waits to go
+	queuedOn *link // the one in whose queue it is, or nil
 	leftLink *link // the one that it has left after its last error
 
 	leader      int32 // −1 if it is not known

@@ -71,7 +71,7 @@ func (s *Set) search(w *Writer, l *link) {
 		return
 	}
 	w.isSearching, w.searchedAt, w.sentOn = true, s.cfg.Clock.Now(), l
-	isBeforeResend, pause := w.core.IsSearchBeforeResend(), time.Duration(w.core.SearchPause())
+	isBeforeResend, pause := w.core.IsSearchBeforeResend(), s.searchPause(w, l, w.searchedAt)
 	var all []wanted
 	for _, b := range w.core.Unsettled() {
 		at := slices.IndexFunc(w.core.Parts(), func(p core.Part[*Part]) bool { return p.Stamp == b.Stamp })

@@ -32,6 +32,7 @@ type outgoing struct {
 	answered bool
 	acks     int16
 	mayLower bool
+	hasMark  bool
 
 	// These are valid only until the flight is posted.
 	first   *Part
@@ -66,6 +67,10 @@ func (s *Set) Send() {
 		return
 	}
 	now := s.cfg.Clock.Now()
+	s.dequeue(s.home, now)
+	for _, l := range s.links {
+		s.dequeue(l, now)
+	}
 	for len(s.ready) > 0 {
 		more := s.ready[:0]
 		for _, w := range s.ready {
@@ -123,6 +128,10 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	if !plan.Again && w.job == nil && s.stopIfTooLate(w, now) {
 		return false
 	}
+	if !plan.MustLook && !l.admits(w, &plan, now) {
+		s.enqueue(w, l, now)
+		return false
+	}
 	out := outgoing{writer: w, first: plan.Parts[0].Part, records: plan.Parts[0].Part.Batch, again: plan.Again, acks: plan.Acks}
 	out.mayLower = out.first.MayLower
 	if len(plan.Parts) > 1 {
@@ -153,6 +162,7 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	if !plan.Again && w.job == nil {
 		s.watchLag(w, plan.Parts[0].Part, now)
 	}
+	out.hasMark = out.first.Stamp.IsMark()
 	out.isUnchanged = out.first.inFrame && out.joined == nil && !plan.Bare && plan.Acks == out.first.Acks
 	if plan.Bare {
 		out.records = bytes.Clone(out.records) // the journal and the receipts know the part by its stamp

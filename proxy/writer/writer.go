@@ -5,7 +5,8 @@
 //
 //  1. Add queues it (this file).
 //  2. When the core allows, it is joined with others that wait, stamped, and sent (send.go). Usually that happens at
-//     once, in the client's own request, over the client's upstream connection.
+//     once, in the client's own request, over the client's upstream connection. A batch with a mark waits until the
+//     broker reads that connection (link_queue.go).
 //  3. The core judges the response, and the Owner gets the result (respond.go).
 //
 // Under a rule, the parts that wait go to the Owner's filter instead of step 2, as a Job (job.go). The filter says which
@@ -58,6 +59,8 @@ type Config struct {
 	pool, slotPool pool
 	lookups        lookups
 	followers      followers.Table
+	// markLostAt is when a connection has last ended with a batch in flight that has a mark.
+	markLostAt atomic.Int64
 }
 
 // Conn is the client's connection.

@@ -125,10 +125,11 @@ type batch[R any] struct {
 	stampRefusal int16 // if it is not 0, the batch has got this error with its stamp, and goes without
 
 	progress progress
-	// ticket and sentAt belong to the last attempt.
-	ticket   Ticket
-	sentAt   int64
-	response Response[R] // if it is stored or has failed
+	// These belong to the last attempt.
+	ticket     Ticket
+	sentAt     int64
+	answeredAt int64
+	response   Response[R] // if it is stored or has failed
 
 	// resent is set once it has had a second attempt. A success may then be for a copy that was stored earlier.
 	resent bool

@@ -9,7 +9,7 @@ import (
 // On a compacted topic, Kafka keeps an empty batch for each producer id, and some consumers can't read past those. So a part may
 // ask for a mark: a stamp without a producer id. A broker stores it, but does not check it. These rules replace that check:
 //
-//   - One batch is in flight.
+//   - One batch is in flight, and only where its broker reads it at once. The caller sees to the latter.
 //   - A batch that may be stored is looked for before each attempt.
 //   - If an attempt has got no response, a broker may still be handling it. Only a second search, after a pause, shows that
 //     the batch is missing. An attempt that arrives even later is stored twice.
@@ -38,9 +38,11 @@ func (b *batch[R]) mayBeMarkedInLog() bool {
 
 // isMarkAtLeader reports whether a leader has appended a batch with a mark, and then waited in vain for its followers. Kafka's error
 // has the offset then. That is all that acks=1 asks for, while a search would have to wait for the followers. An offset of 0
-// proves nothing, since a service may leave the field unset.
+// proves nothing, since a service may leave the field unset. Nor does a late error: a leader that has stood still may have been
+// replaced, and then drops the batch.
 func (b *batch[R]) isMarkAtLeader() bool {
-	return b.Stamp.IsMark() && b.Origin == Fresh && b.response.Offset > 0 && b.meaning().Outcome == produceerr.Unknown
+	isOnTime := b.answeredAt-b.sentAt < 2*FollowersTimeout*millisecond
+	return b.Stamp.IsMark() && b.Origin == Fresh && isOnTime && b.response.Offset > 0 && b.meaning().Outcome == produceerr.Unknown
 }
 
 // SearchPause returns how long the caller must wait before it begins the needed search.

@@ -65,7 +65,7 @@ func (w *Writer[T, R]) Respond(t Ticket, r Response[R], now int64) (seekLeader b
 		return false
 	}
 	b := &w.batches[at]
-	b.response, b.hasExpired = r, now >= b.remembered
+	b.response, b.answeredAt, b.hasExpired = r, now, now >= b.remembered
 	// A request whose connection has ended may still lie in a socket, and reach the broker at any later time.
 	w.mayRecur = w.mayRecur || r.Lost && b.Origin == Fresh
 	if r.Lost && b.Stamp.IsMark() {

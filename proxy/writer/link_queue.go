@@ -1,0 +1,90 @@
+package writer
+
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/proxy/writer/core"
+)
+
+// A broker reads a connection's next request only when it has answered the one before, and a quota's throttle time has passed.
+// It still does so after the connection has ended. A batch with a mark that waited there could be stored long after a search
+// has missed it, behind its retry and newer values. So it waits here instead, until the broker will read it at once.
+
+// linkQueue has the writers that wait until a link's broker reads again.
+type linkQueue struct {
+	writers []*Writer // the first has a mark
+	since   int64     // when it came
+	// throttledUntil is the end of the throttle time in the last response to a Produce request.
+	throttledUntil int64
+}
+
+// isRead reports whether the broker would read a request at once. It answers Oncegate's other requests without a wait.
+func (l *link) isRead(now int64) bool {
+	isProduce := func(f *flight) bool { return f.reply == nil }
+	return now >= l.queue.throttledUntil && !slices.ContainsFunc(l.flights, isProduce)
+}
+
+// admits reports whether the batch of a plan may be sent now.
+func (l *link) admits(w *Writer, plan *core.Plan[*Part], now int64) bool {
+	// A batch with a producer id waits only behind a mark, which a steady stream of those would keep out for ever. Once
+	// the link is free, they all go, so that they keep their five batches in a round trip.
+	if first := &plan.Parts[0]; !first.NeedsMark && !first.Stamp.IsMark() {
+		return len(l.queue.writers) == 0 || l.queue.since == now
+	}
+	if !l.isRead(now) {
+		return false
+	}
+	size := 0
+	for i := range plan.Parts {
+		size += plan.Parts[i].Bytes
+	}
+	return l.next == nil || l.next.hasRoom(w, joinedRoom(size)) && l.mayShareRequest(w, plan.Acks)
+}
+
+// enqueue makes a writer wait for a link.
+func (s *Set) enqueue(w *Writer, l *link, now int64) {
+	if len(l.queue.writers) == 0 {
+		l.queue.since = now
+	}
+	if w.queuedOn != l {
+		l.queue.writers = append(l.queue.writers, w)
+	}
+	w.queuedOn, w.sentOn = l, l
+	s.awaitThrottle(l, now)
+}
+
+func (s *Set) awaitThrottle(l *link, now int64) {
+	if now < l.queue.throttledUntil {
+		s.wakeAt(l.queue.throttledUntil, now)
+	}
+}
+
+// dequeue puts the writers that wait for a link before the other ready ones, if its broker reads again. l may be nil.
+func (s *Set) dequeue(l *link, now int64) {
+	if l == nil || len(l.queue.writers) == 0 {
+		return
+	}
+	if !l.isRead(now) {
+		s.awaitThrottle(l, now)
+		return
+	}
+	all := append(l.queue.writers, s.ready...)
+	l.queue.writers, s.ready = nil, s.ready[:0]
+	for _, w := range all {
+		w.isReady = false
+		if w.queuedOn == l {
+			w.queuedOn = nil
+		}
+	}
+	for _, w := range all {
+		s.markReady(w)
+	}
+}
+
+// queuedFor returns how long the broker has not read the link that a writer waits for, or 0.
+func (w *Writer) queuedFor(now int64) int64 {
+	if w.queuedOn == nil || w.queuedOn != w.link {
+		return 0
+	}
+	return now - w.link.queue.since
+}
