@@ -28,23 +28,40 @@ func (s *Set) searchPause(w *Writer, l *link, now int64) time.Duration {
 }
 
 // findMark is Reader.Find for a batch with a mark. The writer's last success may be long ago, and others may have written much
-// since. So a long search leaves out what is older than the batch.
+// since. So if one read is not enough, the search leaves out what is older than the batch.
 func findMark(ctx context.Context, log *kafkalog.Reader, s kafkalog.Search) (kafkalog.Found, error) {
-	hasTimestamp := s.Likely.UnixMilli() >= 0
-	if !hasTimestamp {
-		s.From = max(0, s.From)
+	if s.Likely.UnixMilli() < 0 { // no timestamp leads to the batch
+		s.From, s.Reads = max(0, s.From), briefSearchReads
+		return log.Find(ctx, s)
 	}
-	s.Reads = briefSearchReads
+	s.Reads = 1
 	found, err := log.Find(ctx, s)
-	if !errors.Is(err, kafkalog.ErrTooMuch) || !hasTimestamp {
+	if !errors.Is(err, kafkalog.ErrTooMuch) {
 		return found, err
 	}
-	recent, err := log.OffsetSince(ctx, s.Since.Add(-kafkalog.ClockSlack))
+	from, err := lowestOffset(ctx, log, &s)
 	if err != nil {
 		return kafkalog.Found{}, err
 	}
-	s.From, s.Reads = max(s.From, recent), 0
+	s.From, s.Reads = max(s.From, from), 0
 	return log.Find(ctx, s)
+}
+
+// lowestOffset returns an offset before which a batch can't begin. If the log keeps its producers' timestamps, the batch's own one
+// gives that exactly. If it has the broker's, the clocks may differ.
+func lowestOffset(ctx context.Context, log *kafkalog.Reader, s *kafkalog.Search) (int64, error) {
+	first, err := log.OffsetSince(ctx, s.Likely)
+	if err != nil || first <= 0 {
+		return 0, err
+	}
+	before, err := log.HeaderAt(ctx, first-1) // it is the batch itself if the part is not its first
+	if err != nil {
+		return 0, err
+	}
+	if before != nil && !before.LogAppendTime() {
+		return before.BaseOffset, nil
+	}
+	return log.OffsetSince(ctx, s.Since.Add(-kafkalog.ClockSlack))
 }
 
 // lacksReplicas reports whether a partition is known to have fewer replicas in sync than acks=all needs. Older brokers let

@@ -19,7 +19,7 @@ const likelyReads = 6
 // scanLikelyFirst is scan for a log that may be long.
 func (r *Reader) scanLikelyFirst(ctx context.Context, s *Search, from int64) (found Found, next int64, err error) {
 	found, next, err = r.scan(ctx, s, from, 1)
-	if !errors.Is(err, ErrTooMuch) {
+	if !errors.Is(err, ErrTooMuch) || s.Reads == 1 {
 		return found, next, err
 	}
 	perRead := next - from

@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/produce/ask"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
+	"github.com/oncegate/oncegate/test/kit/batches"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/tap"
 	"github.com/oncegate/oncegate/upstream"
@@ -366,4 +367,44 @@ func TestPolicyThatCannotBeAsked(t *testing.T) {
 		Expect(t, "the error", client.Produce(keyed(1, "a"))[0].Code, wire.None)
 		return slices.Contains(producerIDs(r.Direct(t)), true)
 	})
+}
+
+// Others have written 20 MiB since the client's last batch. The search for its next one does not read all that.
+func TestSearchForAMarkLeavesOutOlderBatches(t *testing.T) {
+	t.Parallel()
+	for _, isStored := range []bool{false, true} {
+		t.Run(fmt.Sprint("stored=", isStored), func(t *testing.T) {
+			t.Parallel()
+			broker := compacted(t, NewBroker(t))
+			var mustCut atomic.Bool
+			var readBytes atomic.Int64
+			addr := ListenBefore(t, broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+				if x.Key == kmsg.Produce && mustCut.Swap(false) {
+					if isStored {
+						x.Forward()
+					}
+					x.Cut()
+					return
+				}
+				answer := x.Forward()
+				readBytes.Add(int64(len(answer)))
+				x.Answer(answer)
+			}))
+			r := NewRigBefore(t, broker, []string{addr}, Patient)
+			client, others := r.DialAs(t, r.Addr().String(), "shop"), r.Direct(t)
+			client.Produce(keyed(1, "a"))
+			older := ProduceRequest(9, 1, Batch{})
+			header := kmsg.RecordBatch{FirstTimestamp: Recent - 1, MaxTimestamp: Recent - 1, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1}
+			older.Topics[0].Partitions[0].Records = batches.Of(header, kmsg.Record{Key: []byte("other"), Value: make([]byte, 512<<10)})
+			for range 40 {
+				Expect(t, "the others' error", others.Produce(older)[0].Code, wire.None)
+			}
+			newer := Plain(0, "b", Recent+1)
+			newer.Keyed = true
+			mustCut.Store(true)
+			Expect(t, "answer", client.Produce(ProduceRequest(9, 1, newer)), []Answer{{0, 0, 41}})
+			Expect(t, "the log's end", others.End(0), 42)
+			Expect(t, fmt.Sprint("less than 6 MiB are read, not ", readBytes.Load()), readBytes.Load() < 6<<20, true)
+		})
+	}
 }
