@@ -144,6 +144,8 @@ func (l *link) answered(response []byte) error {
 	l.flights = slices.Delete(l.flights, 0, 1)
 	if f.reply != nil {
 		f.reply(response)
+	} else {
+		l.set.lingerOn(l, f.batches[0].writer.core.RoundTrip())
 	}
 	f.release()
 	return nil

@@ -2,6 +2,7 @@ package writer
 
 import (
 	"slices"
+	"time"
 
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
@@ -12,16 +13,38 @@ import (
 
 // linkQueue has the writers that wait until a link's broker reads again.
 type linkQueue struct {
-	writers []*Writer // the first has a mark
-	since   int64     // when it came
+	writers []*Writer
+	since   int64 // when the first came
 	// throttledUntil is the end of the throttle time in the last response to a Produce request.
 	throttledUntil int64
+	// lingersUntil holds back all batches, and markSentAt says whether that pays; see lingerOn.
+	lingersUntil, markSentAt int64
 }
 
-// isRead reports whether the broker would read a request at once. It answers Oncegate's other requests without a wait.
+func (q *linkQueue) opensAt() int64 { return max(q.throttledUntil, q.lingersUntil) }
+
+// A link lingers for a part of a round trip, if it has carried a mark within markRecency.
+const (
+	lingersPerTrip = 10
+	maxLinger      = 10 * time.Millisecond
+	markRecency    = time.Second
+)
+
+// lingerOn is called after the response to a Produce request. Many clients have five requests in flight, and now send as many new
+// ones as were answered. If the first left alone, the others would wait for a whole round trip. That halves the throughput to a
+// far broker.
+func (s *Set) lingerOn(l *link, roundTrip int64) {
+	now := s.cfg.Clock.Now()
+	hasMarks := l.queue.markSentAt != 0 && now-l.queue.markSentAt < int64(markRecency)
+	if hasMarks && s.isFar && s.waitingBytes < maxWaitingNear && s.conn.Queued(1) != nil && l.isRead(now) {
+		l.queue.lingersUntil = now + min(roundTrip/lingersPerTrip, int64(maxLinger))
+	}
+}
+
+// isRead reports whether a request may go now, and the broker would read it at once. It answers Oncegate's other requests without a wait.
 func (l *link) isRead(now int64) bool {
 	isProduce := func(f *flight) bool { return f.reply == nil }
-	return now >= l.queue.throttledUntil && !slices.ContainsFunc(l.flights, isProduce)
+	return now >= l.queue.opensAt() && !slices.ContainsFunc(l.flights, isProduce)
 }
 
 // admits reports whether the batch of a plan may be sent now.
@@ -29,7 +52,7 @@ func (l *link) admits(w *Writer, plan *core.Plan[*Part], now int64) bool {
 	// A batch with a producer id waits only behind a mark, which a steady stream of those would keep out for ever. Once
 	// the link is free, they all go, so that they keep their five batches in a round trip.
 	if first := &plan.Parts[0]; !first.NeedsMark && !first.Stamp.IsMark() {
-		return len(l.queue.writers) == 0 || l.queue.since == now
+		return now >= l.queue.lingersUntil && (len(l.queue.writers) == 0 || l.queue.since == now)
 	}
 	if !l.isRead(now) {
 		return false
@@ -50,12 +73,12 @@ func (s *Set) enqueue(w *Writer, l *link, now int64) {
 		l.queue.writers = append(l.queue.writers, w)
 	}
 	w.queuedOn, w.sentOn = l, l
-	s.awaitThrottle(l, now)
+	s.awaitOpening(l, now)
 }
 
-func (s *Set) awaitThrottle(l *link, now int64) {
-	if now < l.queue.throttledUntil {
-		s.wakeAt(l.queue.throttledUntil, now)
+func (s *Set) awaitOpening(l *link, now int64) {
+	if at := l.queue.opensAt(); now < at {
+		s.wakeAt(at, now)
 	}
 }
 
@@ -65,7 +88,7 @@ func (s *Set) dequeue(l *link, now int64) {
 		return
 	}
 	if !l.isRead(now) {
-		s.awaitThrottle(l, now)
+		s.awaitOpening(l, now)
 		return
 	}
 	all := append(l.queue.writers, s.ready...)

@@ -162,7 +162,9 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	if !plan.Again && w.job == nil {
 		s.watchLag(w, plan.Parts[0].Part, now)
 	}
-	out.hasMark = out.first.Stamp.IsMark()
+	if out.hasMark = out.first.Stamp.IsMark(); out.hasMark {
+		l.queue.markSentAt = now
+	}
 	out.isUnchanged = out.first.inFrame && out.joined == nil && !plan.Bare && plan.Acks == out.first.Acks
 	if plan.Bare {
 		out.records = bytes.Clone(out.records) // the journal and the receipts know the part by its stamp
