@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
 // For a batch with a mark, the search takes the place of the broker's own check; see core/marks.go.
@@ -25,6 +26,26 @@ func (s *Set) searchPause(w *Writer, l *link, now int64) time.Duration {
 		l.missedAt = now
 	}
 	return time.Duration(l.missedAt + pause - now)
+}
+
+// settleMark searches for a batch with a mark, and answers for the replicas as a broker would. With too few of them in sync, the
+// high watermark stands still. A wait for it would outlast the client's timeout, where Kafka gives a success or an error.
+func (b *wanted) settleMark(ctx context.Context, log *kafkalog.Reader) (kafkalog.Found, error) {
+	if b.needsReplicas && b.Origin == core.Fresh && lacksReplicas(ctx, log) { // its client may be about to time out
+		b.lacksReplicas = true
+		return kafkalog.Found{}, nil
+	}
+	found, err := findMark(ctx, log, b.search)
+	isHidden := errors.Is(err, kafkalog.ErrNotCommitted)
+	switch {
+	case isHidden && b.leaderSuffices:
+		b.isAtLeader = true
+		return log.FindUncommitted(ctx, b.search)
+	case (isHidden || found.Batch != nil) && b.needsReplicas && lacksReplicas(ctx, log):
+		b.lacksReplicas = true
+		return found, nil
+	}
+	return found, err
 }
 
 // findMark is Reader.Find for a batch with a mark. The writer's last success may be long ago, and others may have written much

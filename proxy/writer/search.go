@@ -28,6 +28,8 @@ type wanted struct {
 	search kafkalog.Search
 	// needsReplicas is set for a mark whose client has asked for acks=all. lacksReplicas is set if too few are in sync for that.
 	needsReplicas, lacksReplicas bool
+	// leaderSuffices is set if its client may get what acks=1 promises. isAtLeader is set if it is found there, and nowhere else.
+	leaderSuffices, isAtLeader bool
 }
 
 // response returns the response for the batch, if found decides on it.
@@ -42,7 +44,7 @@ func (b *wanted) response(found kafkalog.Found) (r response, ok bool) {
 	if found.Batch == nil || h.LastOffsetDelta+1 < found.Before+b.Records {
 		return r, false
 	}
-	r.Offset = found.Offset + int64(found.Before)
+	r.Offset, r.AtLeader = found.Offset+int64(found.Before), b.isAtLeader
 	r.Rest = step.Failure(wire.None)
 	if h.LogAppendTime() {
 		r.Rest.LogAppendTime = h.MaxTimestamp
@@ -85,7 +87,7 @@ func (s *Set) search(w *Writer, l *link) {
 			from = w.lastOffset
 		}
 		needsReplicas := b.Stamp.IsMark() && p.Acks == -1 && !p.AcksRaised && !p.MayLower
-		all = append(all, wanted{Batch: b, needsReplicas: needsReplicas, search: kafkalog.Search{
+		all = append(all, wanted{Batch: b, needsReplicas: needsReplicas, leaderSuffices: p.MayLower || p.Acks == 1, search: kafkalog.Search{
 			ProducerID: b.Stamp.ProducerID, Epoch: b.Stamp.Epoch, BaseSequence: b.Stamp.First, Before: p.Before,
 			From: from, Since: made.Add(-s.cfg.GiveUp), Likely: made, Reach: resolver.Written,
 		}})
@@ -114,8 +116,7 @@ func find(ctx context.Context, log *kafkalog.Reader, all []wanted, isBeforeResen
 	found = make([]kafkalog.Found, len(all))
 	switch {
 	case all[0].Stamp.IsMark():
-		found[0], err = findMark(ctx, log, all[0].search)
-		all[0].lacksReplicas = found[0].Batch != nil && all[0].needsReplicas && lacksReplicas(ctx, log)
+		found[0], err = all[0].settleMark(ctx, log)
 	case isBeforeResend:
 		found[0], err = findBriefly(ctx, log, all[0].search)
 	default:

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/store/journal"
@@ -206,7 +207,7 @@ func TestMarkedBatchArrivesLate(t *testing.T) {
 	Expect(t, "log", r.Direct(t).Values(), "a")
 }
 
-// The leader has the batch, and the followers don't. A search can't see it yet, so it must not go again, whatever its acks.
+// The leader has the batch, and the followers don't. This broker shows it to no search, so it must not go again, whatever its acks.
 func TestMarkedBatchAboveTheHighWatermark(t *testing.T) {
 	t.Parallel()
 	broker := compacted(t, NewBroker(t))
@@ -229,8 +230,15 @@ func TestMarkedBatchAboveTheHighWatermark(t *testing.T) {
 	Expect(t, "log", r.Direct(t).Values(), "a")
 }
 
-// The log shows a batch, but too few replicas have it for acks=all.
-func TestFoundMarkNeedsItsReplicas(t *testing.T) {
+// Too few replicas have a batch for acks=all. Its client gets Kafka's error, whether or not the log shows it.
+func TestMarkNeedsItsReplicas(t *testing.T) {
+	t.Parallel()
+	for name, isHidden := range map[string]bool{"shown": false, "above the high watermark": true} {
+		t.Run(name, func(t *testing.T) { testMarkNeedsItsReplicas(t, isHidden) })
+	}
+}
+
+func testMarkNeedsItsReplicas(t *testing.T, isHidden bool) {
 	t.Parallel()
 	broker := compacted(t, NewBroker(t))
 	cut := NewCutter(t, broker.ListenAddrs()[0])
@@ -250,9 +258,11 @@ func TestFoundMarkNeedsItsReplicas(t *testing.T) {
 		resp.Version = req.GetVersion()
 		return &resp, nil, lacks.Load() && !req.(*kmsg.MetadataRequest).IncludeTopicAuthorizedOperations
 	})
+	hideFromConsumers(broker, func() bool { return isHidden && lacks.Load() })
 	cut.NextAnswers(1)
 	client := r.Dial(t)
 	Expect(t, "the first answer", client.Produce(keyed(-1, "a"))[0].Code, InDoubt)
+	Expect(t, "an early retry", client.Produce(keyed(-1, "a"))[0].Code, InDoubt)
 	lacks.Store(false)
 	Expect(t, "the retry", client.Produce(keyed(-1, "a")), []Answer{{0, 0, 0}})
 	Expect(t, "log", r.Direct(t).Values(), "a")
@@ -407,4 +417,26 @@ func TestSearchForAMarkLeavesOutOlderBatches(t *testing.T) {
 			Expect(t, fmt.Sprint("less than 6 MiB are read, not ", readBytes.Load()), readBytes.Load() < 6<<20, true)
 		})
 	}
+}
+
+// hideFromConsumers makes the high watermark stand still at 0, while hides says so. The broker answers other reads as usual.
+func hideFromConsumers(broker *kfake.Cluster, hides func() bool) {
+	broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		resp := req.ResponseKind().(*kmsg.FetchResponse)
+		resp.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{{}}}}
+		return resp, nil, hides() && req.(*kmsg.FetchRequest).ReplicaID == kafkalog.AsConsumer
+	})
+}
+
+// The followers stay away. A client with acks=1 does not wait for them, and its batch is stored once.
+func TestMarkedBatchIsFoundAtItsLeader(t *testing.T) {
+	t.Parallel()
+	broker := compacted(t, NewBroker(t))
+	cut := NewCutter(t, broker.ListenAddrs()[0])
+	r := NewRigBefore(t, broker, []string{cut.Addr}, Patient, func(c *proxy.Config) { c.LowerAcks = true })
+	hideFromConsumers(broker, func() bool { return true })
+	cut.NextAnswers(1)
+	Expect(t, "answer", r.DialAs(t, r.Addr().String(), "shop").Produce(keyed(1, "a")), []Answer{{0, 0, 0}})
+	Expect(t, "the log's end", r.Direct(t).End(0), 1)
 }

@@ -1,6 +1,7 @@
 package nonidempotent_test
 
 import (
+	"fmt"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -102,4 +103,33 @@ func TestMarksThatHaveWaitedShareARequest(t *testing.T) {
 		Expect(t, "answer", AnswersOf(client.Receive(req, client.Next-int32(len(all)-1-i))), []Answer{{int32(i), 0, 0}})
 	}
 	Expect(t, "requests", count(), 2)
+}
+
+// Kafka is 50 ms away. A client keeps five requests in flight, as Java does. They share one round trip, and don't take two.
+func TestMarksOfOneWindowLeaveTogether(t *testing.T) {
+	t.Parallel()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		const window, rounds = 5, 10
+		broker := b.NewBroker()
+		var requests atomic.Int32
+		addr := b.ListenBefore(broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+			if x.Key == kmsg.Produce {
+				requests.Add(1)
+				time.Sleep(50 * time.Millisecond)
+			}
+			x.Pass()
+		}))
+		r := b.NewRigBefore(broker, []string{addr})
+		setTopic(r.Direct(t), "cleanup.policy", "compact")
+		client := r.DialAs(t, r.Addr().String(), "shop")
+		for range window {
+			client.Send(keyed(1, "a"))
+		}
+		for range window * rounds {
+			Expect(t, "error", AnswersOf(client.Receive(keyed(1, "a"), client.Next-window+1))[0].Code, wire.None)
+			time.Sleep(100 * time.Microsecond)
+			client.Send(keyed(1, "a"))
+		}
+		Expect(t, fmt.Sprint("about one request for each window, not ", requests.Load()), requests.Load() <= rounds+2, true)
+	})
 }

@@ -15,7 +15,9 @@ type Response[R any] struct {
 	Lost bool
 	// MayPass is set if an error is worth another attempt, although its code is usually the client's business.
 	MayPass bool
-	Rest    R
+	// AtLeader is set if a search has found the batch above the high watermark.
+	AtLeader bool
+	Rest     R
 }
 
 // Outcome is what has become of a part.
@@ -339,7 +341,7 @@ func (w *Writer[T, R]) Unsettled() (all []Batch) {
 	return all
 }
 
-// Found records that the log has a batch, below the high watermark. r is what a broker that remembers it would
+// Found records that the log has a batch. r is what a broker that remembers it would
 // answer: a success, or an error if another batch fills its slot. If several are found, the oldest must come last.
 func (w *Writer[T, R]) Found(s Stamp, r Response[R]) {
 	at := slices.IndexFunc(w.batches, func(b batch[R]) bool { return b.Stamp == s })
@@ -348,6 +350,7 @@ func (w *Writer[T, R]) Found(s Stamp, r Response[R]) {
 	}
 	b := &w.batches[at]
 	b.progress, b.response, b.resent = stored, r, true
+	b.isLowered = b.isLowered || r.AtLeader
 	if b.meaning().Outcome != produceerr.Stored {
 		b.progress = failed
 	}
