@@ -28,7 +28,7 @@ type wanted struct {
 	search kafkalog.Search
 	// needsReplicas is set for a mark whose client has asked for acks=all. lacksReplicas is set if too few are in sync for that.
 	needsReplicas, lacksReplicas bool
-	// leaderSuffices is set if its client may get what acks=1 promises. isAtLeader is set if it is found there, and nowhere else.
+	// leaderSuffices is set if its client may get what acks=1 promises. isAtLeader is set if it was sought above the high watermark.
 	leaderSuffices, isAtLeader bool
 }
 
