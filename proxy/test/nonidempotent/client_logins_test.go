@@ -310,15 +310,19 @@ func TestBrokerThatClosesAtInitProducerID(t *testing.T) {
 		r.Broker.KeepControl()
 		return nil, errors.New("the broker closes the connection"), true
 	})
-	for range endpoint.BreakerThreshold {
+	// The first InitProducerId follows a Metadata request without a wait. If the connection's end overtakes that response,
+	// it is not counted, since nothing shows which request has caused it.
+	closed := 0
+	for ; closed < 20; closed++ {
 		c := r.Dial(t).As("alice", "apple")
 		c.Send(ProduceRequest(9, 1, Plain(0, "a", 1)))
-		c.MustBeClosed()
+		if _, err := tap.ReadFrame(c.Conn); err == nil {
+			break
+		}
 		Eventually(t, "the session ends", func() bool { return r.Stats().Connections.Load() == 0 })
 	}
-	for i := range int64(2) {
-		Expect(t, "answer", r.Dial(t).As("alice", "apple").Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{0, 0, i}})
-	}
+	Expect(t, "the broker is tried often enough", closed >= endpoint.BreakerThreshold, true)
+	Expect(t, "the next answer", r.Dial(t).As("alice", "apple").Produce(ProduceRequest(9, 1, Plain(0, "a", 1))), []Answer{{0, 0, 1}})
 	r.Logged(t, "forwarded without protection")
 }
 
