@@ -79,7 +79,7 @@ func (s *Set) search(w *Writer, l *link) {
 		at := slices.IndexFunc(w.core.Parts(), func(p core.Part[*Part]) bool { return p.Stamp == b.Stamp })
 		p := w.core.Parts()[at].Part
 		made := time.UnixMilli(min(p.header.BaseTimestamp, time.Now().UnixMilli()))
-		if p.Origin == core.Refill {
+		if p.Origin == core.Refill || p.Origin == core.Inherited {
 			made = time.UnixMilli(min(p.FirstTimestamp, made.UnixMilli()))
 		}
 		from := max(p.Near, w.core.SearchFrom())

@@ -126,7 +126,8 @@ type Part struct {
 
 	// NeedsMark is set if a fresh part must go without a producer id.
 	NeedsMark bool
-	// FirstTimestamp is the oldest timestamp of a refill's first attempt, whose records may have got newer ones since.
+	// FirstTimestamp dates the first attempt of a refill or an inherited part. Its records may have got newer timestamps since,
+	// or come from a clock that is ahead.
 	FirstTimestamp int64
 
 	Origin     core.Origin

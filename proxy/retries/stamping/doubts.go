@@ -98,7 +98,7 @@ func isAtRest(part *writer.Part) bool {
 func (d doubt) part(done func(*writer.Part)) *writer.Part {
 	return &writer.Part{
 		Batch: d.batch, Origin: core.Inherited, Stamp: core.Stamp(d.copy.Slot), Before: d.location.Before, Near: d.location.Near,
-		Acks: -1, TimeoutMillis: step.RaisedTimeout, Done: done,
+		FirstTimestamp: d.copy.Since(), Acks: -1, TimeoutMillis: step.RaisedTimeout, Done: done,
 	}
 }
 

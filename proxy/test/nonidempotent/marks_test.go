@@ -1,16 +1,19 @@
 package nonidempotent_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
@@ -439,4 +442,40 @@ func TestMarkedBatchIsFoundAtItsLeader(t *testing.T) {
 	cut.NextAnswers(1)
 	Expect(t, "answer", r.DialAs(t, r.Addr().String(), "shop").Produce(keyed(1, "a")), []Answer{{0, 0, 0}})
 	Expect(t, "the log's end", r.Direct(t).End(0), 1)
+}
+
+// setAppendTime gives a batch the current time, as a topic with LogAppendTime does. The embedded broker would break its checksum.
+func setAppendTime(batch []byte) {
+	const firstTimestamp, maxTimestamp = 27, 35 // where the header has them
+	for _, at := range []int{firstTimestamp, maxTimestamp} {
+		binary.BigEndian.PutUint64(batch[at:], uint64(time.Now().UnixMilli()))
+	}
+	wire.SealBatch(batch)
+}
+
+// The log has the broker's timestamps, and the client's clock is an hour ahead. Its retry comes two minutes after an error.
+func TestLateRetryOfAMarkFromTheFuture(t *testing.T) {
+	t.Parallel()
+	InBubble(t, func(t *testing.T, b *Bubble) {
+		broker := b.NewBroker()
+		var hasFailed atomic.Bool
+		addr := b.ListenBefore(broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
+			if asked := new(wire.Produce); x.Key == kmsg.Produce && asked.Peek(x.Request) == nil {
+				setAppendTime(asked.Records(x.Request, 0))
+			}
+			answer := x.Forward()
+			if x.Key == kmsg.Produce && !hasFailed.Swap(true) {
+				answer = ErrorInstead(tap.Prefixed(answer), InDoubt)[frame.LengthPrefix:]
+			}
+			x.Answer(answer)
+		}))
+		r := b.NewRigBefore(broker, []string{addr}, except, func(c *proxy.Config) { c.InDoubtTTL = time.Hour })
+		req := ProduceRequest(9, 1, Plain(0, "a", time.Now().Add(time.Hour).UnixMilli()))
+		send := func() Answer {
+			return r.DialAs(t, r.Addr().String(), "shop").Produce(req)[0]
+		}
+		Expect(t, "the error", send().Code, InDoubt)
+		time.Sleep(2 * time.Minute)
+		Expect(t, "the retry", send(), Answer{0, 0, 0})
+	})
 }
