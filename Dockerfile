@@ -1,11 +1,13 @@
-# GO_VERSION is the compiler's version with the digest of its image. To update it,
+# GO_VERSION is the version of Go's image, with its digest. To update it,
 # copy the Digest that this command prints:
-#   docker buildx imagetools inspect golang:1.26.10
-ARG GO_VERSION=1.26.10@sha256:672c944cfd07599b5f1bb179869270cdc94c6254e41db4d431259693cb286b82
+#   docker buildx imagetools inspect golang:1.27.4
+ARG GO_VERSION=1.27.4@sha256:5e8afd493a7124a8586e134d9b532731161d4b9becf9dee5a5956b107426f93d
 
 # This stage runs on the platform of the build machine, and compiles for the target.
 FROM --platform=$BUILDPLATFORM golang:${GO_VERSION} AS build
 WORKDIR /src
+# If go.mod names a newer toolchain, Go fetches that one, and verifies its checksum.
+ENV GOTOOLCHAIN=auto
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .

@@ -3,10 +3,9 @@ package identity
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/oncegate/oncegate/test/bench/load"
 )

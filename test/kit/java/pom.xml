@@ -8,7 +8,7 @@
   <version>1</version>
   <properties>
     <kafka-clients.version>4.4.0</kafka-clients.version>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>
