@@ -23,7 +23,7 @@ func BenchmarkSubmitStored(b *testing.B) {
 			table := NewTable(Options{})
 			batches := make([]Batch, producers)
 			for i := range batches {
-				batches[i] = Batch{Key: Key{Topic: 1, ProducerID: int64(i)}, Link: 1}
+				batches[i] = Batch{Topic: 1, ProducerID: int64(i), Link: 1}
 				submitStored(table, &batches[i], 0)
 			}
 			b.ReportAllocs()
@@ -40,7 +40,7 @@ func BenchmarkSubmitStored(b *testing.B) {
 
 func BenchmarkDuplicate(b *testing.B) {
 	table := NewTable(Options{})
-	batch := Batch{Key: Key{Topic: 1, ProducerID: 7}, Link: 1}
+	batch := Batch{Topic: 1, ProducerID: 7, Link: 1}
 	again := batch
 	submitStored(table, &batch, 5)
 	b.ReportAllocs()
@@ -54,7 +54,7 @@ func BenchmarkDuplicate(b *testing.B) {
 // The hot path allocates nothing.
 func TestHotPathAllocatesNothing(t *testing.T) {
 	table := NewTable(Options{})
-	batch := Batch{Key: Key{Topic: 1, ProducerID: 7}, Link: 1}
+	batch := Batch{Topic: 1, ProducerID: 7, Link: 1}
 	submitStored(table, &batch, 0)
 	if n := testing.AllocsPerRun(1000, func() { submitStored(table, &batch, 1) }); n != 0 {
 		t.Errorf("a new batch costs %v allocations", n)
@@ -76,7 +76,7 @@ func BenchmarkIdleProducers(b *testing.B) {
 			tables[i] = NewTable(Options{})
 		}
 		for i := range producers {
-			batch := Batch{Key: Key{Topic: 1, ProducerID: int64(i)}, Link: 1}
+			batch := Batch{Topic: 1, ProducerID: int64(i), Link: 1}
 			submitStored(tables[i%64], &batch, 0)
 		}
 		b.ReportMetric(float64(heap()-before)/producers, "B/producer")

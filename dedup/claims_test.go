@@ -69,7 +69,7 @@ func (h *history) step(what int) {
 	switch what {
 	case 0, 1, 2:
 		h.contents++
-		b := Batch{Key: Key{Topic: 1, ProducerID: 1}, Epoch: h.epoch, First: h.next, Last: h.next + int32(h.contents%2), CRC: h.contents, Link: 1}
+		b := Batch{Topic: 1, ProducerID: 1, Epoch: h.epoch, First: h.next, Last: h.next + int32(h.contents%2), CRC: h.contents, Link: 1}
 		h.next = b.Last + 1
 		h.sent = append(h.sent, b)
 		h.submit(b)

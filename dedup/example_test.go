@@ -11,7 +11,7 @@ func Example() {
 	const now = 0 // in seconds, on any clock
 	table := dedup.NewTable(dedup.Options{})
 	batch := &dedup.Batch{
-		Key:    dedup.Key{Topic: 1, Partition: 0, ProducerID: 7},
+		Topic: 1, Partition: 0, ProducerID: 7,
 		First:  0, // three records, with the sequence numbers 0 to 2
 		Last:   2,
 		CRC:    0x5eed,

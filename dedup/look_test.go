@@ -6,7 +6,7 @@ import "testing"
 func TestLook(t *testing.T) {
 	table := NewTable(Options{})
 	send := func(producer int64, first int32) *Batch {
-		b := &Batch{Key: Key{Topic: 1, ProducerID: producer}, First: first, Last: first, Link: 1, Leader: 1}
+		b := &Batch{Topic: 1, ProducerID: producer, First: first, Last: first, Link: 1, Leader: 1}
 		table.Submit(b, 7)
 		return b
 	}

@@ -5,7 +5,7 @@ import "testing"
 func TestRefusedProducersAreLimited(t *testing.T) {
 	table := NewTable(Options{})
 	for id := range int64(10 * maxRefused) {
-		b := &Batch{Key: Key{Topic: 1, ProducerID: id}}
+		b := &Batch{Topic: 1, ProducerID: id}
 		table.Submit(b, 0)
 		table.Failed(b, CodeUnknownTopicOrPartition, 0, nil)
 	}

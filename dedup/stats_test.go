@@ -6,7 +6,7 @@ func TestOccupancyAndVerified(t *testing.T) {
 	t.Parallel()
 	table := NewTable(Options{})
 	submit := func(sequence int32, leader uint32) *Batch {
-		b := &Batch{Key: Key{Topic: 1, ProducerID: 7}, First: sequence, Last: sequence, Link: 1, Leader: leader}
+		b := &Batch{Topic: 1, ProducerID: 7, First: sequence, Last: sequence, Link: 1, Leader: leader}
 		if v := table.Submit(b, 0); v.Kind != Forward {
 			t.Fatalf("sequence %d: verdict %+v", sequence, v)
 		}

@@ -13,7 +13,7 @@ func TestSweepIsBounded(t *testing.T) {
 		if i >= busy {
 			used = 1
 		}
-		b := &Batch{Key: Key{Topic: 1, ProducerID: int64(i)}, Link: 1}
+		b := &Batch{Topic: 1, ProducerID: int64(i), Link: 1}
 		table.Submit(b, used)
 		table.Stored(b, int64(i), used, nil)
 	}

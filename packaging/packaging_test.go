@@ -197,7 +197,7 @@ func TestNoUnpublishedAddress(t *testing.T) {
 		t.Skipf("this is no clone: %v", err)
 	}
 	address := regexp.MustCompile(`.*(github\.com/oncegate|users\.noreply|repository: oncegate/).*`)
-	for _, name := range strings.Fields(string(files)) {
+	for name := range strings.FieldsSeq(string(files)) {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

@@ -84,7 +84,7 @@ func TestSASLErrors(t *testing.T) {
 	// The worst case: a broker that repeats what it was sent.
 	refusing := answering(t, nil, func(req *kmsg.SASLAuthenticateRequest, resp *kmsg.SASLAuthenticateResponse) {
 		resp.ErrorCode = wire.SASLAuthenticationFailed
-		resp.ErrorMessage = kmsg.StringPtr("no, not with " + string(bytes.ReplaceAll(req.SASLAuthBytes, []byte{0}, []byte{' '})))
+		resp.ErrorMessage = new("no, not with " + string(bytes.ReplaceAll(req.SASLAuthBytes, []byte{0}, []byte{' '})))
 	})
 	password := func(m sasl.Mechanism, pass string) sasl.Config {
 		return sasl.Config{Mechanism: m, User: user, Password: sasl.FixedSecret(pass)}

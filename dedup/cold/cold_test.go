@@ -159,7 +159,7 @@ func TestIdleProducerReturns(t *testing.T) {
 		c := newCache(t, limit)
 		table := dedup.NewTable(dedup.Options{Demote: c.Demote, Recall: c.Recall})
 		for pid := range int64(500) {
-			b := dedup.Batch{Key: dedup.Key{Topic: 1, ProducerID: pid}, Last: 9}
+			b := dedup.Batch{Topic: 1, ProducerID: pid, Last: 9}
 			table.Submit(&b, 0)
 			table.Stored(&b, 100, 0, nil)
 		}
@@ -168,7 +168,7 @@ func TestIdleProducerReturns(t *testing.T) {
 		}
 		c.settle()
 		for pid := range int64(500) {
-			b := dedup.Batch{Key: dedup.Key{Topic: 1, ProducerID: pid}, First: 10, Last: 19, Link: 1}
+			b := dedup.Batch{Topic: 1, ProducerID: pid, First: 10, Last: 19, Link: 1}
 			if v := table.Submit(&b, 20); v.Kind != dedup.Forward {
 				t.Fatalf("producer %d: %+v", pid, v)
 			}

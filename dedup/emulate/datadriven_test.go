@@ -35,7 +35,7 @@ type said struct {
 }
 
 func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
-	b := said{Batch: Batch{ProducerID: 7}, isNew: true}
+	b := said{ProducerID: 7, isNew: true}
 	offset, slow := int64(-1), int64(0)
 	n := len(d.said)
 	for _, a := range td.CmdArgs {

@@ -237,7 +237,7 @@ func (w *reuseWorld) fault(mayRepeat string) string {
 		}
 	}
 	meant, told := strings.Join(w.batches, ""), strings.Join(w.batches[:w.told], "")
-	for _, r := range strings.Split(meant, "") {
+	for r := range strings.SplitSeq(meant, "") {
 		owed := strings.Count(told, r)
 		if r >= "a" {
 			owed = min(owed, 1)

@@ -109,7 +109,7 @@ func (m *Memory) shareOf(name string, window int64) *Share {
 			return s
 		}
 	}
-	m.shares = append(m.shares, &Share{Terms: Terms{Window: window}, since: m.now})
+	m.shares = append(m.shares, &Share{Window: window, since: m.now})
 	return m.shares[len(m.shares)-1]
 }
 

@@ -40,7 +40,7 @@ func run(t *testing.T, td *datadriven.TestData) string {
 		}
 	}
 	var out strings.Builder
-	for _, name := range strings.Fields(td.Input) {
+	for name := range strings.FieldsSeq(td.Input) {
 		resp.Code = codeNamed(t, name)
 		fmt.Fprintf(&out, "%s: %s\n", name, describe(Of(resp)))
 	}

@@ -103,7 +103,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		return "ok\n"
 	}
 	if td.Cmd == "send" || td.Cmd == "late" || td.Cmd == "hasty" { // late: the client has closed the connection; hasty: without waiting
-		s := &said{gone: td.Cmd != "send", Batch: Batch{Place: place, Link: link, LeftEarly: td.Cmd == "hasty"}, n: len(d.said) + 1, words: words}
+		s := &said{gone: td.Cmd != "send", Place: place, Link: link, LeftEarly: td.Cmd == "hasty", n: len(d.said) + 1, words: words}
 		for _, w := range words {
 			s.records = append(s.records, parse(w))
 		}

@@ -79,8 +79,8 @@ func TestModelCheck_Slow(t *testing.T) {
 func TestModelCheckOfErrors_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
-	late := small{programs: []string{"a b"}, faults: 2, dialect: dialect{allErrors: true}}
-	duplicates := small{programs: []string{"a b"}, faults: 2, ends: 1, dialect: dialect{duplicates: true}}
+	late := small{programs: []string{"a b"}, faults: 2, allErrors: true}
+	duplicates := small{programs: []string{"a b"}, faults: 2, ends: 1, duplicates: true}
 	for _, s := range []small{late, duplicates} {
 		r := s.check(0)
 		if t.Logf("%+v: %v", s.dialect, r); !r.All {

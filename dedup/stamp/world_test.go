@@ -191,7 +191,7 @@ func (w *world) sends(i int, p *process, add func(string, func())) {
 		some := left[:n]
 		add(fmt.Sprintf("process %d sends %v", i, pick(p.words, some)), func() {
 			p.tries++
-			p.req = &request{Batch: Batch{Place: Place{Client: "app", Topic: w.topic}}, proc: i, which: some, came: len(w.log)}
+			p.req = &request{Place: Place{Client: "app", Topic: w.topic}, proc: i, which: some, came: len(w.log)}
 			for _, r := range some {
 				record := parse(p.words[r])
 				if w.bug == oldValueStays {

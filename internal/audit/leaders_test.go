@@ -30,7 +30,7 @@ func TestAFormerLeaderIsNotBelieved(t *testing.T) {
 	}
 	writer = audited.Client(t, cluster)
 	audited.Produce(t, writer, &kgo.Record{Topic: "t", Value: []byte("x")})
-	ask := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr("t")}}}
+	ask := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}
 	stale, err := ask.RequestWith(audited.Context(t), writer)
 	if err != nil {
 		t.Fatal(err)

@@ -74,7 +74,7 @@ var synonyms = func() map[string]string {
 			same[word] = words[0]
 		}
 	}
-	for _, filler := range strings.Fields("ENABLE ENABLED USE MS MILLIS SECONDS SECS") {
+	for filler := range strings.FieldsSeq("ENABLE ENABLED USE MS MILLIS SECONDS SECS") {
 		same[filler] = ""
 	}
 	return same

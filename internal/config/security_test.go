@@ -69,7 +69,7 @@ func TestUpstreamSASL(t *testing.T) {
 		{"MECHANISM=GSSAPI USER=u KERBEROS_REALM=R", "needs UPSTREAM_SASL_KERBEROS_KEYTAB_FILE or"},
 	} {
 		environ := []string{"UPSTREAM_BROKERS=a:1", "UPSTREAM_TLS=on"}
-		for _, kv := range strings.Fields(c.set) {
+		for kv := range strings.FieldsSeq(c.set) {
 			environ = append(environ, "UPSTREAM_SASL_"+kv)
 		}
 		_, warnings, err := Load(environ)
@@ -158,7 +158,7 @@ func TestRulesNameSettings(t *testing.T) {
 			}
 		}
 	}
-	for _, m := range strings.Split(find("UPSTREAM_SASL_MECHANISM").field.Tag.Get("accept"), ",") {
+	for m := range strings.SplitSeq(find("UPSTREAM_SASL_MECHANISM").field.Tag.Get("accept"), ",") {
 		if _, ok := saslRules[m]; !ok {
 			t.Errorf("%s has no rule", m)
 		}

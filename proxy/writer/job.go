@@ -217,7 +217,7 @@ func (j *Job) In(index int32) (other *Job, err error) {
 		}
 		s.Add(w, &Part{
 			Origin: core.Filtered, Request: first.Request, Acks: first.Acks, TimeoutMillis: first.TimeoutMillis, AcksRaised: first.AcksRaised,
-			Done: func(*Part) {}, Result: Result{Outcome: core.NotStored},
+			Done: func(*Part) {}, Outcome: core.NotStored,
 		})
 		other = s.newJob(j.ctx, w, s.cfg.Clock.Now())
 		if w.core.Retries {

@@ -365,7 +365,7 @@ func (s *Set) Open(to Target, handles uint64) *Writer {
 }
 
 func newWriter(cfg *Config, to Target) *Writer {
-	w := &Writer{Target: to, lastOffset: -1, busyAt: -1, route: route{leader: -1, leaderEpoch: -1}}
+	w := &Writer{Target: to, lastOffset: -1, busyAt: -1, leader: -1, leaderEpoch: -1}
 	w.core.Serial, w.core.Patience = cfg.Dialer.Emulates(), cfg.Patience.Load()
 	return w
 }

@@ -78,7 +78,7 @@ func (b *bench) runFleet() (err error) {
 	}
 	var all []*idleFleet
 	for i, size := range fleetPatterns {
-		f := &idleFleet{fleetLine: fleetLine{Workload: fleet, Topics: size.topics}}
+		f := &idleFleet{Workload: fleet, Topics: size.topics}
 		if err := f.listen(c.cluster.Addrs(listeners[i])[0]); err != nil {
 			return err
 		}

@@ -76,7 +76,7 @@ func (k *soakKeys) start(t *testing.T) (finish func()) {
 func (l *keyLane) produce(ctx context.Context) error {
 	var clients [2]*kgo.Client
 	for i := range clients {
-		r := run{lane: lane{name: fmt.Sprint(l.topic, "-", i), idempotent: i == 0, inFlight: 1}}
+		r := run{name: fmt.Sprint(l.topic, "-", i), idempotent: i == 0, inFlight: 1}
 		client, err := kgo.NewClient(append(r.options(l.bootstrap, l.topic), kgo.MaxBufferedRecords(1<<20))...)
 		if err != nil {
 			return err

@@ -39,13 +39,13 @@ func allLibraries() []library {
 		// Both have the same client id, so they share a quota. A message may wait for 120 s.
 		{Library: clients.Java39, short: true, backlog: 5000},
 		{Library: clients.Java, backlog: 5000},
-		{Library: clients.OldJava, backlog: 5000, habits: habits{reorders: true, leaderOnly: true}}, // it is not idempotent
+		{Library: clients.OldJava, backlog: 5000, reorders: true, leaderOnly: true}, // it is not idempotent
 		// A request may take 60 s, and the backlog lasts longer; see rdkafkaQuota.
-		{Library: clients.Librdkafka, short: true, backlog: 12000 * times(2), habits: habits{reorders: true}},
-		{Library: clients.Sarama, short: true, backlog: 8000, habits: habits{reorders: true, impatient: true, leaderOnly: true}},
-		{Library: clients.KafkaGo, short: true, backlog: 3500, habits: habits{reorders: true, impatient: true, noAcks: true}},
+		{Library: clients.Librdkafka, short: true, backlog: 12000 * times(2), reorders: true},
+		{Library: clients.Sarama, short: true, backlog: 8000, reorders: true, impatient: true, leaderOnly: true},
+		{Library: clients.KafkaGo, short: true, backlog: 3500, reorders: true, impatient: true, noAcks: true},
 		{Library: clients.FranzGo, backlog: 8000},
-		{Library: clients.KafkaJS, backlog: 3500, habits: habits{reorders: true, impatient: true}},
+		{Library: clients.KafkaJS, backlog: 3500, reorders: true, impatient: true},
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 func outageLibraries() []library {
 	return append(allLibraries(),
 		library{Library: clients.KafkaPython, short: true},
-		library{Library: clients.OldKafkaPython, short: true, habits: habits{reorders: true, leaderOnly: true}},
+		library{Library: clients.OldKafkaPython, short: true, reorders: true, leaderOnly: true},
 	)
 }
 

@@ -16,7 +16,7 @@ func TestPlantedHarmIsConvicted(t *testing.T) {
 	onlyInFull(t)
 	t.Parallel()
 	kafka.RequireTools(t, clients.Librdkafka.Missing())
-	l := library{Library: clients.Librdkafka, habits: habits{reorders: true}}
+	l := library{Library: clients.Librdkafka, reorders: true}
 	st := startStage(t, setting{libraries: []library{l}, brokers: 1, replicas: onFirstBroker})
 	p := st.pairs[0]
 	plant := func(name string, harm, between func(), charges ...string) {

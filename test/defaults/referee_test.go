@@ -79,7 +79,7 @@ func word(v verdict) string {
 func TestThoroughJudge(t *testing.T) {
 	t.Parallel()
 	const ms = time.Millisecond
-	quick := referee{habits: habits{reorders: true}, away: 70 * ms}
+	quick := referee{reorders: true, away: 70 * ms}
 	thorough, faultless, idempotent, long := quick, quick, referee{thorough: true}, quick
 	thorough.thorough = true
 	faultless.thorough, faultless.faultless = true, true
@@ -157,7 +157,7 @@ func playOut(r referee, runs, noise int, extra func(n int) int) (convicted, play
 // Harm in every second round is found, though the rounds between are better as often as worse.
 func TestThoroughJudgeAndChance(t *testing.T) {
 	t.Parallel()
-	quick, thorough := referee{habits: habits{noAcks: true}}, referee{habits: habits{noAcks: true}, thorough: true}
+	quick, thorough := referee{noAcks: true}, referee{noAcks: true, thorough: true}
 	for _, noise := range []int{2, 10, 1000} {
 		const runs, plantedRuns = 20000, 500
 		if convicted, played := playOut(thorough, runs, noise, func(int) int { return 0 }); convicted > runs/2000 || played > 7*runs {
@@ -180,7 +180,7 @@ func TestJudgeAndChance(t *testing.T) {
 	t.Parallel()
 	const runs = 20000
 	try := func(extra, noise int) (convicted, played int) {
-		return playOut(referee{habits: habits{noAcks: true}}, runs, noise, func(int) int { return extra })
+		return playOut(referee{noAcks: true}, runs, noise, func(int) int { return extra })
 	}
 	for _, noise := range []int{2, 10, 1000} {
 		if convicted, played := try(0, noise); convicted > runs/2000 || played > 3*runs {
@@ -196,7 +196,7 @@ func TestJudgeAndChance(t *testing.T) {
 func TestStrictReferee(t *testing.T) {
 	for _, x := range []harm{{duplicates: 1}, {errors: 1}, {disorder: 1}, {stale: 1}, {losses: 1}} {
 		rounds := []round{{through: x, twin: x.plus(x)}}
-		ref := referee{habits: habits{reorders: true, impatient: true, noAcks: true}}
+		ref := referee{reorders: true, impatient: true, noAcks: true}
 		if v := ref.judge(rounds); len(v.faults) > 0 {
 			t.Errorf("control, %v: %v", x, v.faults)
 		}

@@ -72,8 +72,7 @@ func standInEnviron(t *testing.T, environ []string) []string {
 func standInFor(program func([]string) error, args []string) int {
 	os.Setenv("PATH", os.Getenv("REAL_PATH"))
 	err := program(args)
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exit.ExitCode()
 	}
 	if err != nil {

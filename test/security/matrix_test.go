@@ -452,7 +452,7 @@ func testMatrix(t *testing.T, w *world) {
 
 // anyOf reports whether text contains one of the alternatives, which are separated by |.
 func anyOf(text, alternatives string) bool {
-	for _, a := range strings.Split(alternatives, "|") {
+	for a := range strings.SplitSeq(alternatives, "|") {
 		if strings.Contains(text, a) {
 			return true
 		}

@@ -53,8 +53,8 @@ var (
 // secretSettings returns all settings that contain a secret or name a file with one.
 func secretSettings(t *testing.T) (names []string) {
 	t.Helper()
-	for i := range reflect.TypeFor[config.Config]().NumField() {
-		field := reflect.TypeFor[config.Config]().Field(i)
+	for field := range reflect.TypeFor[config.Config]().Fields() {
+		field := field
 		name := field.Tag.Get("env")
 		switch field.Type {
 		case reflect.TypeFor[config.Secret]():

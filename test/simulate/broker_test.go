@@ -147,9 +147,9 @@ func (b *broker) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response
 		one := kmsg.NewDescribeConfigsResponseResource()
 		one.ResourceType, one.ResourceName = asked.ResourceType, asked.ResourceName
 		policy := kmsg.NewDescribeConfigsResponseResourceConfig()
-		policy.Name, policy.Value = "cleanup.policy", kmsg.StringPtr("delete")
+		policy.Name, policy.Value = "cleanup.policy", new("delete")
 		if b.w.plan.setting.compacted {
-			policy.Value = kmsg.StringPtr("compact")
+			policy.Value = new("compact")
 		}
 		one.Configs = append(one.Configs, policy)
 		r.Resources = append(r.Resources, one)
@@ -229,7 +229,7 @@ func (b *broker) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 		one := kmsg.NewMetadataResponseTopic()
 		one.Topic = t.Topic
 		if t.TopicID == topicID {
-			one.Topic = kmsg.StringPtr(topicName)
+			one.Topic = new(topicName)
 		}
 		if one.Topic == nil || *one.Topic != topicName {
 			one.ErrorCode = codeUnknownTopic

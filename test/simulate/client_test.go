@@ -140,7 +140,7 @@ func (c *client) ask() {
 	if c.stale {
 		req := kmsg.NewPtrMetadataRequest()
 		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = kmsg.StringPtr(topicName)
+		topic.Topic = new(topicName)
 		req.Topics = append(req.Topics, topic)
 		c.boot.ask(req, 12, nil)
 		return

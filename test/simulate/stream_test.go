@@ -96,7 +96,7 @@ func (s *stream) ask() {
 		return
 	}
 	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: kmsg.StringPtr(topicName)}}
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(topicName)}}
 	l.send(req, 12, nil)
 }
 

@@ -126,7 +126,7 @@ func build(folder, binary, source string) (tests []*test, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w\n%s", folder, err, out)
 	}
-	for _, name := range strings.Fields(string(out)) {
+	for name := range strings.FieldsSeq(string(out)) {
 		if strings.HasPrefix(name, "Test") {
 			tests = append(tests, &test{folder: folder, binary: binary, name: name})
 		}

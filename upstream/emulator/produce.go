@@ -93,8 +93,7 @@ func (s *standIn) takeTurn(request []byte, batches []checked) (resp []byte, wait
 			s.waitTimedOut = time.Now()
 			err = sarama.ErrNotEnoughReplicas
 		}
-		var refusal sarama.KError
-		if errors.As(err, &refusal) {
+		if refusal, ok := errors.AsType[sarama.KError](err); ok {
 			c.refuse(codeForClient(refusal))
 		} else if err != nil {
 			return nil, 0, err

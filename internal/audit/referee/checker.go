@@ -79,7 +79,7 @@ func (c *Checker) learn(e event, answered map[stream]int64) error {
 		f.answer = answer{place: audit.Place{Partition: e.Partition, Offset: e.Offset}}
 		s := stream{e.Client, e.Partition}
 		if high, ok := answered[s]; ok && e.Seq < high {
-			c.report.add(Fault{Kind: AnswerOutOfOrder, Record: r, Acked: copyOf(f.answer.place),
+			c.report.add(Fault{Kind: AnswerOutOfOrder, Record: r, Acked: new(f.answer.place),
 				Detail: fmt.Sprintf("answered after #%d", high)})
 		} else {
 			answered[s] = e.Seq
@@ -188,7 +188,7 @@ func (c *Checker) checkRecord(cl *client, r Record, f *recordState) {
 		rep.add(Fault{Kind: NeverSent, Record: r, Stored: stored})
 	}
 	if f.acked && f.copies == 0 {
-		rep.add(Fault{Kind: Lost, Record: r, Acked: copyOf(f.answer.place)})
+		rep.add(Fault{Kind: Lost, Record: r, Acked: new(f.answer.place)})
 		return
 	}
 	for a := range cl.answers(f, r.Seq) {
@@ -196,12 +196,10 @@ func (c *Checker) checkRecord(cl *client, r Record, f *recordState) {
 		case a.place.Offset < 0:
 			rep.UnknownOffset++
 		case !a.found:
-			rep.add(Fault{Kind: WrongOffset, Record: r, Acked: copyOf(a.place), Stored: stored})
+			rep.add(Fault{Kind: WrongOffset, Record: r, Acked: new(a.place), Stored: stored})
 		}
 	}
 }
-
-func copyOf(p audit.Place) *audit.Place { return &p }
 
 func count(b bool) int64 {
 	if b {

@@ -141,7 +141,7 @@ func rawProduce(t testing.TB, client *kgo.Client, topic string, pid int64, epoch
 func TestAuditFindsLostStart(t *testing.T) {
 	_, client := audited.Cluster(t)
 	audited.CreateTopic(t, client, "t", 1, nil)
-	audited.CreateTopic(t, client, "compacted", 1, map[string]*string{"cleanup.policy": kmsg.StringPtr("compact")})
+	audited.CreateTopic(t, client, "compacted", 1, map[string]*string{"cleanup.policy": new("compact")})
 	for _, topic := range []string{"t", "compacted"} {
 		rawProduce(t, client, topic, -1, -1, -1, "without producer id")
 		rawProduce(t, client, topic, 7, 0, 3, "d", "e")

@@ -231,7 +231,7 @@ func isBcrypt(secret string) bool {
 // parseScram reads the fields between the brackets. size is the length of the hash
 // in bytes.
 func parseScram(text string, size int) (c scram.StoredCredentials, err error) {
-	for _, one := range strings.Split(text, ",") {
+	for one := range strings.SplitSeq(text, ",") {
 		name, value, _ := strings.Cut(input.Trim(one), "=")
 		var b []byte
 		switch name {

@@ -39,7 +39,7 @@ func TestASlowRegistryDeliversAllReferences(t *testing.T) {
 	t.Parallel()
 	withReferences := func(w http.ResponseWriter, req *http.Request) {
 		schema := schemaResponse{Text: plainSchema}
-		for _, name := range strings.Split("ABCDEFGHIJ", "") {
+		for name := range strings.SplitSeq("ABCDEFGHIJ", "") {
 			if strings.HasPrefix(req.URL.Path, "/subjects/"+name) {
 				schema = schemaResponse{Text: record("other."+name, field("id", `"long"`))}
 				break

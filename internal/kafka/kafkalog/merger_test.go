@@ -22,7 +22,7 @@ type merging struct {
 }
 
 func newMerging(ask Ask) *merging {
-	m := &merging{ClientConn: ClientConn{versions: Versions{fetch: 10, produce: 8}}}
+	m := &merging{versions: Versions{fetch: 10, produce: 8}}
 	arrived := 0 // the responses to so many events are there
 	send := func(req kmsg.Request) Await {
 		m.events = append(m.events, kmsg.NameForKey(req.Key()))

@@ -99,8 +99,8 @@ func addressFields(t reflect.Type, path string) (all []string) {
 	default:
 		return nil
 	}
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
+		f := f
 		if !f.IsExported() || f.Type == reflect.TypeFor[kmsg.Tags]() {
 			continue
 		}

@@ -75,14 +75,14 @@ func UserOf(mechanism string, token []byte) string {
 		// The client may add other keys, with any values. If it names a key twice, Kafka takes
 		// the last one.
 		user := ""
-		for _, pair := range strings.Split(string(token), "\x01") {
+		for pair := range strings.SplitSeq(string(token), "\x01") {
 			if bearer, ok := strings.CutPrefix(pair, "auth=Bearer "); ok {
 				user = subjectOf(bearer)
 			}
 		}
 		return user
 	case strings.HasPrefix(mechanism, prefixScram): // n,,n=user,r=nonce (RFC 5802)
-		for _, attribute := range strings.Split(string(token), ",") {
+		for attribute := range strings.SplitSeq(string(token), ",") {
 			if user, ok := strings.CutPrefix(attribute, "n="); ok {
 				return user
 			}

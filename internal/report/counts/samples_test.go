@@ -15,7 +15,7 @@ func TestSamplesOfAFlood(t *testing.T) {
 		offer := func(topic string, batch []byte) {
 			s.Offer(batch, func() Sample {
 				copied += len(batch)
-				return Sample{RuleTopic: RuleTopic{Topic: topic}, Skips: make([]Skip, 1000)}
+				return Sample{Topic: topic, Skips: make([]Skip, 1000)}
 			})
 		}
 		offer("quiet", []byte("other"))

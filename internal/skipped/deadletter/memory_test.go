@@ -22,7 +22,7 @@ func copiesOf(l *Letter, count int) Letters {
 }
 
 func TestPartsCoverAllLetters(t *testing.T) {
-	parts, _ := divide(copiesOf(&Letter{Record: identity.Record{Headers: make([]identity.Header, 4000)}}, 100))
+	parts, _ := divide(copiesOf(&Letter{Headers: make([]identity.Header, 4000)}, 100))
 	next := 0
 	for _, p := range parts {
 		if p.first != next || p.bytes > maxPartBytes {
@@ -41,7 +41,7 @@ func TestLettersAreBuiltOnlyInTheirRoom(t *testing.T) {
 	w.rooms.enter(t.Context(), largeRoomBytes)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	letters := copiesOf(&Letter{Record: identity.Record{Value: []byte("x")}}, 10_000)
+	letters := copiesOf(&Letter{Value: []byte("x")}, 10_000)
 	var err error
 	allocations := testing.AllocsPerRun(1, func() { err = w.Write(ended, "left-out", letters) })
 	if !errors.Is(err, context.Canceled) || allocations > 100 {

@@ -65,7 +65,7 @@ func (p *pod) Count(ctx context.Context) (Count, error) {
 	case <-ctx.Done():
 	}
 	p.takes = 0
-	return Count{Tally: ledger.Tally{Open: int(p.fleet.open.Load()), Topics: []string{"payments"}}, Trails: []ledger.Trail{{End: 1e6}}}, nil
+	return Count{Open: int(p.fleet.open.Load()), Topics: []string{"payments"}, Trails: []ledger.Trail{{End: 1e6}}}, nil
 }
 
 func (p *pod) Resume(c Count) {

@@ -158,7 +158,7 @@ func TestLearntKeys(t *testing.T) {
 	var all []keys.Stored
 	since := time.Now().Add(-time.Hour).UnixMilli()
 	for i := range int64(3000) {
-		all = append(all, keys.Stored{Key: keys.Key{uint64(i), 1}, Place: keys.Place{Partition: 7, Offset: i}, At: since + i*10})
+		all = append(all, keys.Stored{Key: keys.Key{uint64(i), 1}, Partition: 7, Offset: i, At: since + i*10})
 	}
 	n.stored.AddedSince(since)
 	n.log.Learnt([16]byte{1}, all)

@@ -134,7 +134,7 @@ func (j *Journal) prepare(b *Batch, data []byte, chunk *frame.Chunk) *Note {
 		return nil
 	}
 	n.chunk = chunk
-	*n.note = note{fixed: fixed{order: order, data: uint64(position(j.memory.all, data)), length: uint64(len(data)), Batch: *b}}
+	*n.note = note{order: order, data: uint64(position(j.memory.all, data)), length: uint64(len(data)), Batch: *b}
 	return n
 }
 

@@ -120,8 +120,7 @@ func inScratch(dir string, try func(scratch string) error) error {
 		defer os.RemoveAll(scratch)
 		err = try(scratch)
 	}
-	var failed *fs.PathError
-	if errors.As(err, &failed) { // its path is that of the scratch directory
+	if failed, ok := errors.AsType[*fs.PathError](err); ok { // its path is that of the scratch directory
 		return fmt.Errorf("can't write in %s: %w", dir, failed.Err)
 	}
 	return err

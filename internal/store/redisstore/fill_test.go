@@ -98,7 +98,7 @@ func TestAProxyThatHangsUpOnMGET(t *testing.T) {
 // beginIndex returns an index whose partition 3 has a bookmark at offset 10, which is its end.
 func beginIndex(t *testing.T, s *opened) filling.Index {
 	t.Helper()
-	x := IndexOf(&Store{s.backend}, &filling.Topic{ID: topic, Terms: refill.Terms{Window: time.Hour.Milliseconds()}})
+	x := IndexOf(&Store{s.backend}, &filling.Topic{ID: topic, Window: time.Hour.Milliseconds()})
 	if err := x.Begin(t.Context(), []refill.Start{3: {Offset: 10, End: 10}}); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/ids/filling"
-	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tier"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -28,7 +27,7 @@ func TestReshardingIsToldFromALoss_Slow(t *testing.T) {
 	defer store.Close()
 	s := store.hidden.(*backend)
 	wait.Until(t, "all masters are known", func() bool { return int(s.masterCount.Load()) == len(c.Masters) && s.down.Load() == nil })
-	x := IndexOf(store, &filling.Topic{Terms: refill.Terms{Window: time.Hour.Milliseconds()}})
+	x := IndexOf(store, &filling.Topic{Window: time.Hour.Milliseconds()})
 	isResharded := func() bool {
 		_, _ = x.Bookmarks(t.Context(), 1) // it may fail while a slot moves
 		status, _ := x.SyncRoster(t.Context(), time.Second)

@@ -19,8 +19,7 @@ import (
 // doesn't have yet, and the client notices only a delay. If that is not possible, the session
 // has to end. The writer sends its own requests again, and next is nil if there are no others; see detach.go.
 func (r *responseReader) repair(up net.Conn, cause error) (next net.Conn, goesOn bool) {
-	var bad *step.ProtocolError
-	if errors.As(cause, &bad) {
+	if bad, ok := errors.AsType[*step.ProtocolError](cause); ok {
 		notice.BrokenAnswer.LogWith(r.s.client.Log(), bad.Fault, zap.String("hint", "this is a fault of Oncegate or of the broker; please report it"))
 		return nil, false
 	}

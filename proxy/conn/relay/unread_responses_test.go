@@ -28,7 +28,7 @@ func TestUnreadAnswers_Slow(t *testing.T) {
 		resp := req.ResponseKind().(*kmsg.MetadataResponse)
 		for range 30 { // 900 KB
 			topic := kmsg.NewMetadataResponseTopic()
-			topic.Topic = kmsg.StringPtr(strings.Repeat("x", 30_000))
+			topic.Topic = new(strings.Repeat("x", 30_000))
 			resp.Topics = append(resp.Topics, topic)
 		}
 		return resp, nil, true

@@ -19,7 +19,7 @@ func TestOldKeysStayForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := time.Now().Add(-2 * cfg.Window).UnixMilli()
-	all := []keys.Stored{{Key: keys.Key{1}, At: old}, {Key: keys.Key{2}, Place: keys.Place{Partition: 1}, At: old}, {Key: keys.Key{3}, At: time.Now().UnixMilli()}}
+	all := []keys.Stored{{Key: keys.Key{1}, At: old}, {Key: keys.Key{2}, Partition: 1, At: old}, {Key: keys.Key{3}, At: time.Now().UnixMilli()}}
 	k.enforced.Meet([16]byte{}, "", cfg.Window.Milliseconds())
 	for i := range all {
 		k.journal.Learnt([16]byte{}, all[i:i+1])
@@ -43,8 +43,8 @@ func TestSubmitIfNoneStored(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer k.Close()
-	first := &Batch{Origin: Origin{Rule: &Rule{}}, Content: Content{Records: []keys.Record{{Key: keys.Key{1}}}}}
-	second := &Batch{Origin: Origin{Rule: &Rule{}}, Content: Content{Records: []keys.Record{{Key: keys.Key{2}}, {Key: keys.Key{1}}}}}
+	first := &Batch{Rule: &Rule{}, Records: []keys.Record{{Key: keys.Key{1}}}}
+	second := &Batch{Rule: &Rule{}, Records: []keys.Record{{Key: keys.Key{2}}, {Key: keys.Key{1}}}}
 	k.store.Prepare(t.Context(), []*Batch{first, second}, nil)
 	if !k.SubmitIfNoneStored(first, nil) || k.Stats().Pending != 1 {
 		t.Fatalf("a new key is not claimed: %+v", first.Verdict)

@@ -67,7 +67,7 @@ func (p process) next(t *testing.T) process {
 // retry submits a batch of one record.
 func (p process) retry(sum uint64) *Batch {
 	v, _ := p.Submit(stamp.Question{Place: place, Records: []stamp.Record{{Sum: sum}}, Sure: true})
-	return &Batch{Batch: stamp.Batch{Claims: v.Claims}}
+	return &Batch{Claims: v.Claims}
 }
 
 // The records of a stored batch come again one by one, in any order, and two of them are equal. At
@@ -75,7 +75,7 @@ func (p process) retry(sum uint64) *Batch {
 func TestEachRecordPaysOnceAcrossKills(t *testing.T) {
 	p := start(t, t.TempDir())
 	u, _ := p.Missed(&Batch{
-		Batch:   stamp.Batch{Place: place, Sent: true, State: stamp.Stored, Offset: 10},
+		Place: place, Sent: true, State: stamp.Stored, Offset: 10,
 		Records: []stamp.Record{{Sum: 1}, {Sum: 1}, {Sum: 2}},
 	})
 	p.Read(u, nil)
@@ -111,7 +111,7 @@ func TestEachRecordPaysOnceAcrossKills(t *testing.T) {
 // other record must keep its own offset.
 func TestEqualRecordsKeepTheirOffsets(t *testing.T) {
 	p, both := start(t, t.TempDir()), []stamp.Record{{Sum: 1}, {Sum: 1}}
-	u, _ := p.Missed(&Batch{Batch: stamp.Batch{Place: place, Sent: true, State: stamp.Stored, Offset: 10}, Records: both})
+	u, _ := p.Missed(&Batch{Place: place, Sent: true, State: stamp.Stored, Offset: 10, Records: both})
 	p.Read(u, nil)
 	p.BeforeDelivery(p.retry(1))
 	p = p.next(t)
@@ -126,7 +126,7 @@ func TestEqualRecordsKeepTheirOffsets(t *testing.T) {
 // log. So k=1 must not pay for a success.
 func TestOvertakenValuePaysNothingAfterAKill(t *testing.T) {
 	p := start(t, t.TempDir())
-	u, _ := p.Missed(&Batch{Batch: stamp.Batch{Place: place, Sent: true}, Records: []stamp.Record{{Sum: 1, Key: 9}}})
+	u, _ := p.Missed(&Batch{Place: place, Sent: true, Records: []stamp.Record{{Sum: 1, Key: 9}}})
 	p.Read(u, nil)
 	if p.next(t).retry(1).Claims == nil {
 		t.Error("k=1 does not pay, although there is no newer value")
@@ -141,7 +141,7 @@ func TestOvertakenValuePaysNothingAfterAKill(t *testing.T) {
 func TestDigestsKeepLittleMemory(t *testing.T) {
 	p := start(t, t.TempDir())
 	requests := p.cfg.Journal.Chunk(900 << 10)
-	u, _ := p.Missed(&Batch{Batch: stamp.Batch{Place: place, Sent: true, State: stamp.Stored}, Records: []stamp.Record{{Sum: 1}, {Sum: 2}}})
+	u, _ := p.Missed(&Batch{Place: place, Sent: true, State: stamp.Stored, Records: []stamp.Record{{Sum: 1}, {Sum: 2}}})
 	p.Read(u, nil)
 	p.BeforeDelivery(p.retry(1))
 	requests.Release()

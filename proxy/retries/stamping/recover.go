@@ -84,7 +84,7 @@ func sendLeft(ctx context.Context, cfg *Config, set *writer.Set, at stamp.Place,
 		return
 	}
 	defer cfg.Receipts.EndResending(at)
-	to := writer.Target{Partition: topics.Partition{Topic: at.Topic, Index: at.Partition}, Name: first.Topic.Name, TopicID: first.Topic.ID, Version: recoveryVersion}
+	to := writer.Target{Topic: at.Topic, Index: at.Partition, Name: first.Topic.Name, TopicID: first.Topic.ID, Version: recoveryVersion}
 	if err := set.Finish(to, parts, first.SentAt); err != nil && ctx.Err() == nil {
 		notice.RecoveryFailed.Log(cfg.Log,
 			zap.String("topic", to.Name), zap.Int32("partition", at.Partition), zap.Error(err))

@@ -152,7 +152,7 @@ func (r loginsRig) valuesOf(partition int32) string {
 func (r loginsRig) revoke(user string) {
 	req, all := kmsg.NewPtrDeleteACLsRequest(), kmsg.NewDeleteACLsRequestFilter()
 	all.ResourceType, all.ResourcePatternType, all.Operation, all.PermissionType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny, kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	all.Principal = kmsg.StringPtr("User:" + user)
+	all.Principal = new("User:" + user)
 	req.Version, req.Filters = 1, append(req.Filters, all)
 	r.login("root").Ask(req)
 }

@@ -22,7 +22,7 @@ import (
 // a value without a key.
 func writeWords(version int16, words string, timestamp int64) *kmsg.ProduceRequest {
 	var all []kmsg.Record
-	for _, word := range strings.Fields(words) {
+	for word := range strings.FieldsSeq(words) {
 		r := kmsg.Record{Value: []byte(word)}
 		if key, value, ok := strings.Cut(word, "="); ok {
 			if r.Key, r.Value = []byte(key), []byte(value); value == "" {

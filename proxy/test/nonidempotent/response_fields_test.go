@@ -53,8 +53,8 @@ func TestBlamedRecordOfAShortenedBatch(t *testing.T) {
 				c.before(t, r)
 				answerNext(r, 87, func(resp *kmsg.ProduceResponse) {
 					told := firstAnswer(resp)
-					told.LogStartOffset, told.ErrorMessage, resp.ThrottleMillis = 5, kmsg.StringPtr("[RecordError(batchIndex=1, message='x')]"), 9
-					told.ErrorRecords = []kmsg.ProduceResponseTopicPartitionErrorRecord{{RelativeOffset: 1, ErrorMessage: kmsg.StringPtr("of message with offset 1")}}
+					told.LogStartOffset, told.ErrorMessage, resp.ThrottleMillis = 5, new("[RecordError(batchIndex=1, message='x')]"), 9
+					told.ErrorRecords = []kmsg.ProduceResponseTopicPartitionErrorRecord{{RelativeOffset: 1, ErrorMessage: new("of message with offset 1")}}
 					told.UnknownTags.Set(7, []byte("new"))
 				})
 				resp := r.Dial(t).Ask(writeWords(version, "a b c d", Recent))

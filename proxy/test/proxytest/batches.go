@@ -136,7 +136,7 @@ func (v Valued) Request(version, acks int16) *kmsg.ProduceRequest {
 	}
 	header.FirstTimestamp, header.MaxTimestamp = Recent, Recent
 	var all []kmsg.Record
-	for _, word := range strings.Fields(v.Words) {
+	for word := range strings.FieldsSeq(v.Words) {
 		all = append(all, kmsg.Record{Key: []byte("k"), Value: ValueFor(word)})
 	}
 	req := ProduceRequest(version, acks, Plain(v.Partition, "a", Recent))

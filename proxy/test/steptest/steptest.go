@@ -171,10 +171,10 @@ func (w *World) defaultResponse(req kmsg.Request) kmsg.Response {
 		}
 		return resp
 	case *kmsg.MetadataResponse:
-		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr(Topic), TopicID: w.TopicID}}
+		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: new(Topic), TopicID: w.TopicID}}
 		return resp
 	case *kmsg.DescribeConfigsResponse:
-		policy := kmsg.DescribeConfigsResponseResourceConfig{Name: "cleanup.policy", Value: kmsg.StringPtr("delete")}
+		policy := kmsg.DescribeConfigsResponseResourceConfig{Name: "cleanup.policy", Value: new("delete")}
 		resp.Resources = []kmsg.DescribeConfigsResponseResource{{ResourceName: Topic, Configs: []kmsg.DescribeConfigsResponseResourceConfig{policy}}}
 		return resp
 	case *kmsg.DescribeProducersResponse:

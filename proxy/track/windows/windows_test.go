@@ -10,7 +10,7 @@ import (
 const link = dedup.Link(7)
 
 func batchOf(producerID int64, sequence int32) *Batch {
-	return &Batch{Batch: dedup.Batch{Key: dedup.Key{Topic: 1, ProducerID: producerID}, First: sequence, Last: sequence, Link: link, Leader: 1}}
+	return &Batch{Topic: 1, ProducerID: producerID, First: sequence, Last: sequence, Link: link, Leader: 1}
 }
 
 // There are more producers than shards.

@@ -45,7 +45,7 @@ func TestRetryIsWrittenAndReadBack(t *testing.T) {
 }
 
 func TestSearchWithoutAResultShowsAnEmptySlot(t *testing.T) {
-	res := Run(t.Context(), Job{Task: resolver.Task{Goal: resolver.ReadStored, From: 8}, Log: new(fakeLog)})
+	res := Run(t.Context(), Job{Goal: resolver.ReadStored, From: 8, Log: new(fakeLog)})
 	if res.Outcome != resolver.Empty {
 		t.Errorf("got %+v", res)
 	}
@@ -57,7 +57,7 @@ func TestFailedSearchProvesNothing(t *testing.T) {
 		sarama.ErrNotLeaderForPartition:    resolver.Failure,
 		io.EOF:                             resolver.Failure,
 	} {
-		res := Run(t.Context(), Job{Task: resolver.Task{Goal: resolver.ReadStored}, Log: &fakeLog{findErr: err}})
+		res := Run(t.Context(), Job{Goal: resolver.ReadStored, Log: &fakeLog{findErr: err}})
 		if res.Outcome != resolver.Unknown || res.Why != why || res.Err != err {
 			t.Errorf("%v: %+v", err, res)
 		}
@@ -66,7 +66,7 @@ func TestFailedSearchProvesNothing(t *testing.T) {
 
 func TestFollowerIsOnlyRead(t *testing.T) {
 	log := &fakeLog{endErr: sarama.ErrNotLeaderForPartition}
-	res := Run(t.Context(), Job{Task: resolver.Task{UsesClientLogin: true, InOtherPartition: true, SuccessIsProof: true}, Log: log})
+	res := Run(t.Context(), Job{UsesClientLogin: true, InOtherPartition: true, SuccessIsProof: true, Log: log})
 	if res.Outcome != resolver.Holds || log.appends != 0 {
 		t.Errorf("%+v after %d writes", res, log.appends)
 	}
@@ -77,7 +77,7 @@ func TestWritesAreRepeatedUntilTheDeadline(t *testing.T) {
 		log, until := &fakeLog{code: wire.NotLeaderOrFollower}, time.Now().Add(time.Second)
 		ctx, cancel := context.WithDeadline(t.Context(), until)
 		defer cancel()
-		res := Run(ctx, Job{Task: resolver.Task{Repeat: resolver.UntilFinal}, Log: log, Write: log.write})
+		res := Run(ctx, Job{Repeat: resolver.UntilFinal, Log: log, Write: log.write})
 		if res.Outcome != resolver.Unknown || log.appends < 2 || time.Now().After(until) {
 			t.Errorf("%+v after %d writes, %v before the deadline", res, log.appends, time.Until(until))
 		}

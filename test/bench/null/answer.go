@@ -94,18 +94,18 @@ func (b *Broker) metadata(req *kmsg.MetadataRequest) kmsg.Response {
 	broker.NodeID = NodeID
 	broker.Host, broker.Port = b.address()
 	r.Brokers = append(r.Brokers, broker)
-	r.ClusterID, r.ControllerID = kmsg.StringPtr("null"), NodeID
+	r.ClusterID, r.ControllerID = new("null"), NodeID
 	asked := req.Topics
 	if asked == nil || req.Version == 0 && len(asked) == 0 {
 		all := kmsg.NewMetadataRequestTopic()
-		all.Topic = kmsg.StringPtr(Topic)
+		all.Topic = new(Topic)
 		asked = append(asked, all)
 	}
 	for _, a := range asked {
 		t := kmsg.NewMetadataResponseTopic()
 		t.Topic, t.TopicID = a.Topic, a.TopicID
 		if a.Topic != nil && *a.Topic == Topic || a.Topic == nil && a.TopicID == TopicID {
-			t.Topic, t.TopicID = kmsg.StringPtr(Topic), TopicID
+			t.Topic, t.TopicID = new(Topic), TopicID
 			for i := range b.partitions {
 				p := kmsg.NewMetadataResponseTopicPartition()
 				p.Partition, p.Leader, p.Replicas, p.ISR = int32(i), NodeID, []int32{NodeID}, []int32{NodeID}

@@ -116,7 +116,7 @@ func TestMetadataVersions(t *testing.T) {
 		req := kmsg.NewPtrMetadataRequest()
 		req.Version = version
 		topic := kmsg.NewMetadataRequestTopic()
-		topic.Topic = kmsg.StringPtr(Topic)
+		topic.Topic = new(Topic)
 		req.Topics = append(req.Topics, topic)
 		r, err := c.Ask(req)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -133,9 +134,7 @@ func (o *oncegate) check() error {
 	}
 	defer os.RemoveAll(folder)
 	values := make(map[string]string)
-	for name, value := range o.settings {
-		values[name] = value
-	}
+	maps.Copy(values, o.settings)
 	for _, v := range o.Env {
 		if v.ValueFrom == nil {
 			values[v.Name] = v.Value

@@ -33,7 +33,7 @@ func parsePlan(text string) (*faults.Plan, error) {
 	kinds := faults.Kinds()
 	var sum float64
 	var err error
-	for _, field := range strings.Fields(text) {
+	for field := range strings.FieldsSeq(text) {
 		name, value, _ := strings.Cut(field, "=")
 		kind := slices.IndexFunc(kinds, func(k faults.Kind) bool { return k.String() == name })
 		switch {

@@ -75,7 +75,7 @@ func refusing(t *testing.T, code int16, may kmsg.ACLOperation, setting upstream.
 	k.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl()
 		r := req.ResponseKind().(*kmsg.MetadataResponse)
-		r.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr("orders"), AuthorizedOperations: 1 << may}}
+		r.Topics = []kmsg.MetadataResponseTopic{{Topic: new("orders"), AuthorizedOperations: 1 << may}}
 		return r, nil, req.(*kmsg.MetadataRequest).Topics == nil
 	})
 	r := New()

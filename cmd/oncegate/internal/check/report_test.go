@@ -17,12 +17,12 @@ func jsonFields(t reflect.Type, path string) (all []string) {
 	case reflect.Slice:
 		return jsonFields(t.Elem(), path+"[]")
 	case reflect.Struct:
-		for i := range t.NumField() {
-			if !t.Field(i).IsExported() { // it is not printed
+		for field := range t.Fields() {
+			if !field.IsExported() { // it is not printed
 				continue
 			}
-			name := strings.TrimPrefix(path+"."+t.Field(i).Tag.Get("json"), ".")
-			all = append(append(all, name), jsonFields(t.Field(i).Type, name)...)
+			name := strings.TrimPrefix(path+"."+field.Tag.Get("json"), ".")
+			all = append(append(all, name), jsonFields(field.Type, name)...)
 		}
 	}
 	return all

@@ -49,7 +49,7 @@ func TestCompactedEnforce_Slow(t *testing.T) {
 	admin := kadm.NewClient(clitest.Producer(t, broker))
 	for rule := range rules {
 		setting += topicOf(rule) + " " + rule + ";"
-		if _, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": kadm.StringPtr("compact")}, topicOf(rule)); err != nil {
+		if _, err := admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": new("compact")}, topicOf(rule)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -178,7 +178,7 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 	if story == nil {
 		return nil
 	}
-	one := &Copy{Message: Message{Place: e.Place(), Time: idtext.Time(e.Timestamp), id: id.Exact, padded: id.Padded}}
+	one := &Copy{Place: e.Place(), Time: idtext.Time(e.Timestamp), id: id.Exact, padded: id.Padded}
 	switch {
 	case e.Aborted:
 		one.Transaction = "aborted"
@@ -238,7 +238,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		story.Unlisted++
 		return nil
 	}
-	one := &Letter{Message: Message{Place: l.At, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded}, Marked: l.MarkedConflict, Rule: l.Rule}
+	one := &Letter{Place: l.At, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded, Marked: l.MarkedConflict, Rule: l.Rule}
 	one.IsOpen = l.IsOpen
 	if d := l.Standing.Decision; d != nil {
 		one.Decided = d.Outcome

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/internal/audit"
-	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 )
 
 // An original that Kafka has lost, or has never stored, must not pass for a deleted one.
@@ -31,7 +30,7 @@ func TestOnlyRetentionAndCompactionDeleteAnOriginal(t *testing.T) {
 		first := message{at: place{0, c.logStart}, timestamp: oldest}
 		chooser.stored(first)
 		chooser.originals.noteRead(req.Topic.Ranges, wholeTopic, firstMessages{0: first})
-		if got := req.deletionOf(chooser, &Letter{Letter: deadletter.Letter{FirstOffset: c.offset}}, letter); got != c.want {
+		if got := req.deletionOf(chooser, &Letter{FirstOffset: c.offset}, letter); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}

@@ -24,7 +24,7 @@ func TestWritesFailWhileAClientKeepsLeaving(t *testing.T) {
 func TestALeavingClientRevivesNoEarlierError(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	earlier := &sign{Subject: Subject{Topic: topic}, last: now.Add(-time.Hour)}
+	earlier := &sign{Topic: topic, last: now.Add(-time.Hour)}
 	for _, hasLeft := range []bool{false, true} {
 		v := &scene{now: now, failures: map[counts.Target]counts.Failure{{Topic: topic}: {Since: now, Attempt: time.Second, Left: hasLeft}}}
 		v.index()

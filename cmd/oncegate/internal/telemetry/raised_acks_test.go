@@ -66,10 +66,10 @@ func TestDuplicatesDuringAWaitForAReplicaNameIt(t *testing.T) {
 	t.Parallel()
 	now, moved := time.Now(), notice.RetryToOtherPartition
 	all := []sign{
-		{Subject: Subject{Topic: "logs"}, kind: notice.SlowReplica, last: now},
-		{Subject: Subject{Topic: "logs"}, kind: moved, last: now.Add(-6 * time.Second)},
-		{Subject: Subject{Topic: "logs"}, kind: moved, last: now.Add(-time.Hour)},
-		{Subject: Subject{Topic: "other"}, kind: moved, last: now},
+		{Topic: "logs", kind: notice.SlowReplica, last: now},
+		{Topic: "logs", kind: moved, last: now.Add(-6 * time.Second)},
+		{Topic: "logs", kind: moved, last: now.Add(-time.Hour)},
+		{Topic: "other", kind: moved, last: now},
 	}
 	blameRaisedAcks(all)
 	for i, want := range []bool{false, true, false, false} {

@@ -61,7 +61,7 @@ func groupByTopic(v *scene, all []proxy.ProducerState) (groups []*group) {
 		at := key{clientKey{p.ClientID, p.Host}, p.Topic}
 		g := byKey[at]
 		if g == nil {
-			g = &group{ProducerState: proxy.ProducerState{ClientID: p.ClientID, Host: p.Host, Topic: p.Topic, Partition: -1}}
+			g = &group{ClientID: p.ClientID, Host: p.Host, Topic: p.Topic, Partition: -1}
 			byKey[at] = g
 			groups = append(groups, g)
 		}

@@ -84,7 +84,7 @@ func TestAFailoverTakesAShorterWindowOffTheRoster(t *testing.T) {
 }
 
 func TestALongerWindowCountsUntilItsEntriesExpire(t *testing.T) {
-	r := Roster{Members: []Member{{Party: Party{Window: 100}, Until: 1000}}}
+	r := Roster{Members: []Member{{Window: 100, Until: 1000}}}
 	for _, c := range []struct {
 		window, now int64
 		want        bool
