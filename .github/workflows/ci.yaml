@@ -26,7 +26,17 @@ jobs:
         with:
           go-version-file: go.mod
           cache: false # root has caches of its own
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       # Some tests need root. git trusts only a clone of the user who runs it.
       - run: |
           sudo git config --system --add safe.directory '*'
-          sudo env "PATH=$PATH" bash .ci/run
+          sudo env "PATH=$PATH" "JAVA_HOME=$JAVA_HOME" bash .ci/run

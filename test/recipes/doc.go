@@ -5,7 +5,6 @@
 // The rules, and the programs' settings that matter, are read from the page.
 //
 // These tests run only with -full, as in `make recipes`. Each folder here has a script install.sh,
-// whose result is cached. They need Debian or Ubuntu, Java 21 or newer for the registry, and
-// Ruby for Fluentd. They start no system service. Building Filebeat takes about 8 minutes the
-// first time.
+// whose result is cached. They need Debian or Ubuntu, and Ruby for Fluentd. They start no system
+// service. Building Filebeat takes about 8 minutes the first time.
 package recipes

@@ -1,5 +1,5 @@
 module github.com/oncegate/oncegate/test/clients/confluent-kafka-go
 
-go 1.26.0
+go 1.27.0
 
 require github.com/confluentinc/confluent-kafka-go/v2 v2.0.2

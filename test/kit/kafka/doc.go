@@ -1,6 +1,6 @@
 // Package kafka runs real Apache Kafka clusters for tests. Brokers are Java processes
 // that listen on loopback addresses. The package downloads Kafka with Maven; it needs
-// java (17 or later) and mvn, but no containers.
+// java (25 or later) and mvn, but no containers.
 //
 // A cluster takes seconds to start. Therefore the tests of a package share a
 // [SharedCluster], and each uses its own topics. A test that needs another configuration
