@@ -1,6 +1,7 @@
 package proxy_test
 
 import (
+	"net"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,10 +10,31 @@ import (
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
+// elsewhere is a listener whose clients seem to be on another machine.
+type elsewhere struct{ net.Listener }
+
+type foreign struct{ *net.TCPConn }
+
+func (l elsewhere) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return foreign{c.(*net.TCPConn)}, nil
+}
+
+func (foreign) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1} }
+
 // The clients of one machine may have half of the connections.
 func TestNoMachineTakesAllConnections(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, AsGateway, func(c *proxy.Config) { c.MaxConnections = 4 })
+	r := NewRig(t, func(c *proxy.Config) {
+		c.MaxConnections = 4
+		c.Network = func(addr string) (net.Listener, error) {
+			l, err := net.Listen("tcp", addr)
+			return elsewhere{l}, err
+		}
+	})
 	first, second := r.Dial(t), r.Dial(t)
 	first.ProducerID()
 	second.ProducerID()

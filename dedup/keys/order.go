@@ -70,15 +70,6 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 	return InOrder
 }
 
-// maxUnanswered is more records than a producer can have in flight for one partition.
-const maxUnanswered = 1 << 24
-
-// Arrive records a producer that may still have earlier batches in flight through another Oncegate. All its batches are then
-// Early, until Resume has seen which one is its oldest.
-func (o *Order) Arrive(p Producer, epoch int16, first int32, now uint32) {
-	o.next[p] = producerSequence{epoch: epoch, next: sequence.Add(first, -maxUnanswered), used: now}
-}
-
 // Resume closes the gap before an Early batch, once it is clear that the missing batches went through another Oncegate. It
 // must be called exactly once for each Early batch, and ignores all others.
 //

@@ -102,58 +102,6 @@ func TestKeyedProducerComesBack(t *testing.T) {
 	Expect(t, "log end", a.Direct(t).End(0), 6)
 }
 
-// A batch has failed in one pod of a gateway. Before the producer knows that, its next batch reaches another pod, as Java's does
-// when the leader moves. That pod has never seen the producer.
-func TestKeyedProducerThatMovesKeepsItsOrder(t *testing.T) {
-	t.Parallel()
-	for name, failed := range map[string]int32{"its very first batch": 0, "a later batch": 2} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			server := redis.Start(t)
-			a := NewRig(t, AsGateway, Sharing(t, server))
-			one, other := a.Dial(t), NewRigBefore(t, a.Broker, a.Broker.ListenAddrs(), AsGateway, Sharing(t, server)).Dial(t)
-			p := Idempotent{PID: one.ProducerID()}
-			const values = "abcde"
-			send := func(c *Client, first int32) int16 {
-				return c.Produce(ProduceRequest(9, -1, p.Batch(first, values[first:first+1])))[0].Code
-			}
-			for first := range failed {
-				Expect(t, "an earlier batch", send(one, first), 0)
-			}
-			a.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
-				return Refusal(req, wire.NotEnoughReplicas), nil, true
-			})
-			Expect(t, "the batch that fails", send(one, failed), wire.NotEnoughReplicas)
-			Expect(t, "the next one, elsewhere", send(other, failed+1), wire.NotEnoughReplicas)
-			Eventually(t, "the retry succeeds", func() bool { return send(other, failed) == wire.None })
-			Expect(t, "the later ones", []int16{send(other, failed+1), send(other, failed+2)}, []int16{0, 0})
-			Expect(t, "values", a.Values(t), values[:failed+3])
-		})
-	}
-}
-
-// A producer that is new to a pod gets one error if it is on another machine, and has begun earlier. Nobody else does.
-func TestKeyedProducerIsNewToAnOncegate(t *testing.T) {
-	t.Parallel()
-	shared := Sharing(t, redis.Start(t))
-	for name, c := range map[string]struct {
-		changes []func(*proxy.Config)
-		first   int32
-		want    []int16
-	}{
-		"a gateway":                 {[]func(*proxy.Config){AsGateway, shared}, 7, []int16{wire.NotEnoughReplicas, 0}},
-		"its very first batch":      {[]func(*proxy.Config){AsGateway, shared}, 0, []int16{0, 0}},
-		"a gateway without a store": {[]func(*proxy.Config){AsGateway, ByHeader}, 7, []int16{0, 0}},
-		"a sidecar":                 {[]func(*proxy.Config){shared}, 7, []int16{0, 0}},
-	} {
-		r := NewRig(t, c.changes...)
-		client := r.Dial(t)
-		req := ProduceRequest(9, -1, Idempotent{PID: client.ProducerID()}.Batch(c.first, "a"))
-		Expect(t, name, []int16{client.Produce(req)[0].Code, client.Produce(req)[0].Code}, c.want)
-		Expect(t, name+": values", r.Values(t), "a")
-	}
-}
-
 // A client gave up a connection, and sent its two batches again. Oncegate handles both connections
 // side by side, and the first batch fails on both. The second batch then comes twice in a row, but
 // must not overtake the first.
