@@ -41,7 +41,8 @@ func (s *Set) lingerOn(l *link, roundTrip int64) {
 	}
 }
 
-// isRead reports whether a request may go now, and the broker would read it at once. It answers Oncegate's other requests without a wait.
+// isRead reports whether the link is free for a mark: no Produce request is unanswered, and neither a throttle nor the linger holds.
+// Other requests don't count, since the broker answers them at once.
 func (l *link) isRead(now int64) bool {
 	isProduce := func(f *flight) bool { return f.reply == nil }
 	return now >= l.queue.opensAt() && !slices.ContainsFunc(l.flights, isProduce)
