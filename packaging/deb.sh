@@ -21,7 +21,7 @@ put 644 "$here/completion/oncegate.fish" usr/share/fish/vendor_completions.d/onc
 put 644 "$here/../LICENSE" usr/share/doc/oncegate/copyright
 put 644 "$here/debian/oncegate.service" usr/lib/systemd/system/oncegate.service
 put 644 "$here/debian/default" "$settings"
-cp -r "$manual"/* "$root/licenses" "$data/usr/share/doc/oncegate/"
+cp -R "$manual"/* "$root/licenses" "$data/usr/share/doc/oncegate/"
 chmod -R u+w,go=rX,a-s "$data"
 chmod 640 "$data/$settings" # it may hold a password; systemd reads it as root
 

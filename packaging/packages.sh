@@ -36,7 +36,7 @@ for platform; do
   fi
   echo "== packing $name"
   CGO_ENABLED=0 packaging/licenses.sh "$root/licenses"
-  cp -r "$work/oncegate.1" packaging/completion "$work/manual"/* "$root/"
+  cp -R "$work/oncegate.1" packaging/completion "$work/manual"/* "$root/"
   packaging/tar.sh -C "$work" "$name" | gzip -n >"$to/$name.tar.gz"
   if [ "$GOOS" = linux ]; then
     packaging/deb.sh "$root" "$work/manual" "$GOARCH" >"$to/oncegate_${VERSION}_$GOARCH.deb"

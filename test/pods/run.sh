@@ -50,8 +50,8 @@ build() (
   "$root/packaging/tools.sh" "$work/tools" ./image
   "$work/tools/image" -version "$version" -commit "$3" -o "$2/image" "$(go env GOARCH)=$2/root"
   name_image "$2"
-  cp -r charts/oncegate "$2/charts/"
-  rm -r "$2/root"
+  cp -R charts/oncegate "$2/charts/"
+  rm -r "${2:?}/root"
 )
 
 # Prints a folder of the cache with the chart and the image of a commit. $2 is added to the tag.

@@ -121,8 +121,8 @@ func TestACheckpointEndsWithTheLayout_Slow(t *testing.T) {
 		}
 	}
 	id := c.Masters[to].Do(t, "cluster", "myid")
+	c.Masters[to].Do(t, "cluster", "bumpepoch") // first, or a ping from the slot's old master could take it back
 	c.Masters[to].Do(t, "cluster", "setslot", slot, "node", id)
-	c.Masters[to].Do(t, "cluster", "bumpepoch")
 	next := c.Replicas[to]
 	await(t, "the replica knows the slot's master", func() bool {
 		_, err := next.Ask("get", name)
