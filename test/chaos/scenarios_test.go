@@ -18,23 +18,39 @@ func TestScenarios_Long(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	kafka.RequireTools(t, missing())
 	for _, s := range []struct {
-		name    string
-		run     func(t *testing.T, name string) outcome
-		mayLose bool // Kafka itself loses acknowledged records
+		name       string
+		run        func(t *testing.T, name string) outcome
+		unpromised func(verdict) bool // these may have duplicates
+		mayLose    bool               // Kafka itself loses acknowledged records
 	}{
-		{"the network is seconds late", lateNetwork, false},
-		{"a broker's disk is full", diskFull, false},
-		{"unclean leader election", uncleanElection, true},
+		{"the network is seconds late", lateNetwork, nil, false},
+		{"a tunnel is seconds late", lateTunnel, func(v verdict) bool { return !idempotent(v.mode) }, false},
+		{"a broker's disk is full", diskFull, nil, false},
+		{"unclean leader election", uncleanElection, nil, true},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			o := s.run(t, s.name)
 			fmt.Println(o)
-			mustHold(t, o, nil, s.mayLose)
+			mustHold(t, o, s.unpromised, s.mayLose)
 		})
 	}
 }
 
-func lateNetwork(t *testing.T, name string) outcome { return begin(t).runs(t, name, franz, nil, late) }
+// lateNetwork lets the connections to Oncegate come from an address that is not on loopback, as those over a network do.
+func lateNetwork(t *testing.T, name string) outcome {
+	const elsewhere = "198.51.100.1"
+	comeFrom := func(source string) {
+		mustRun(t, "ip", "route", "replace", "table", "local", "local", "127.0.0.1", "dev", "lo", "src", source)
+	}
+	mustRun(t, "ip", "addr", "replace", elsewhere, "dev", "lo")
+	comeFrom(elsewhere)
+	t.Cleanup(func() { comeFrom("127.0.0.1") })
+	return begin(t).runs(t, name, franz, nil, late)
+}
+
+// lateTunnel is lateNetwork on loopback. There, a late request looks like the last one of another program, which has exited.
+// So it is written, also behind its retry.
+func lateTunnel(t *testing.T, name string) outcome { return begin(t).runs(t, name, franz, nil, late) }
 
 // late delays requests and answers until the clients have given up, sent again, and gone on
 // for a while. It doesn't delay answers that the client's side has acknowledged: see beyond.
