@@ -74,9 +74,10 @@ func startBroker(t *testing.T) *broker {
 	return b
 }
 
-func (b *broker) startGate(t *testing.T, store string) *gate.Gate {
+func (b *broker) startGate(t *testing.T, store string, more ...string) *gate.Gate {
 	t.Helper()
-	return gate.Start(t, binary, b.ListenAddrs(), "127.0.0.1", "IDEMPOTENCY_KEYS="+keyed+" header:id enforce", "IDEMPOTENCY_STORE="+withGroups(store), "LOG_LEVEL=info")
+	settings := []string{"IDEMPOTENCY_KEYS=" + keyed + " header:id enforce", "IDEMPOTENCY_STORE=" + withGroups(store), "LOG_LEVEL=info"}
+	return gate.Start(t, binary, b.ListenAddrs(), "127.0.0.1", append(settings, more...)...)
 }
 
 // withGroups adds msetex=on to a store's URL, if its engine has that command. The other engines cover the default.

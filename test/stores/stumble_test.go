@@ -95,6 +95,7 @@ const idsPerFlow = 100
 // repeats out. In the control, the first Oncegate ends before the loss.
 func TestLostKeysArePutBack(t *testing.T) {
 	const first, end = 1000, 1600
+	const noFilling = "IDEMPOTENCY_REBUILD=off" // it would bring the keys back, also in the control
 	// Each story gets a function that stores the keys to be lost. It may let other records flow before.
 	type story func(t *testing.T, s store, flow, write func())
 	for name, c := range map[string]struct {
@@ -133,7 +134,7 @@ func TestLostKeysArePutBack(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, control %t", name, control), func(t *testing.T) {
 				t.Parallel()
 				s, b := c.start(t), startBroker(t)
-				g, next := b.startGate(t, s.url), int64(end)
+				g, next := b.startGate(t, s.url, noFilling), int64(end)
 				flow := func() {
 					send(t, g, keyed, next, next+idsPerFlow)
 					next += idsPerFlow
@@ -150,7 +151,7 @@ func TestLostKeysArePutBack(t *testing.T) {
 					flow()
 					awaitPutBack(t, g)
 				}
-				send(t, b.startGate(t, s.url), keyed, first, end)
+				send(t, b.startGate(t, s.url, noFilling), keyed, first, end)
 				if got := b.read(t, keyed); (got.twice > 0) != control || got.ids != next-first {
 					t.Errorf("of %d messages, %d are stored, and %d of them twice", next-first, got.ids, got.twice)
 				}
