@@ -89,15 +89,19 @@ func (w *world) compareSteady(twin *world) {
 }
 
 // compareElections checks the order in a run in which leaders move. And the longest wait is at most twice that with Kafka
-// alone, plus two round trips to the store.
+// alone, plus two round trips to the store. A batch with a mark must first be searched for, which takes three to Kafka.
 func (w *world) compareElections(twin *world, o options) {
 	w.compareOrder(twin)
 	if o.mayBeSlow {
 		return
 	}
+	extra := 2 * w.plan.setting.store
+	if p := &w.plan; p.setting.compacted && p.keys.place == noKeys && !p.setting.logins {
+		extra += 3 * p.setting.kafka
+	}
 	for i, s := range w.streams {
 		longest, alone := w.longestWait(i), twin.longestWait(i)
-		w.checkWait(s, "the longest wait", longest, alone, 2*alone+2*w.plan.setting.store)
+		w.checkWait(s, "the longest wait", longest, alone, 2*alone+extra)
 	}
 }
 
