@@ -133,6 +133,11 @@ func (d *decoder) records(raw []byte, b *Batch) ([]*kgo.Record, error) {
 	if got.Err == nil && next != b.LastOffset+1 {
 		got.Err = fmt.Errorf("its records end at offset %d, its header says %d", next-1, b.LastOffset)
 	}
+	for i := 1; got.Err == nil && i < len(got.Records); i++ {
+		if before, at := got.Records[i-1].Offset, got.Records[i].Offset; at <= before {
+			got.Err = fmt.Errorf("its record at offset %d follows one at %d", at, before)
+		}
+	}
 	if got.Err != nil {
 		return nil, fmt.Errorf("partition %d, the batch at offset %d is damaged: %w", d.r.Partition, b.BaseOffset, got.Err)
 	}
