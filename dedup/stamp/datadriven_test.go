@@ -98,6 +98,10 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		d.table.Replace(place, records)
 		return "ok\n"
 	}
+	if td.Cmd == "behind" { // the first record arrives behind the second, over an older connection; the third word is the time
+		now, _ := strconv.ParseInt(words[2], 10, 64)
+		return map[bool]string{true: "late attempt\n", false: "new\n"}[IsLateAttempt(parse(words[0]), parse(words[1]), now)]
+	}
 	if td.Cmd == "topic" { // from now on, the topic may be compacted
 		d.topic = words[0]
 		return "ok\n"

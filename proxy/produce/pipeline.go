@@ -48,6 +48,7 @@ type Config struct {
 
 	doubts   stamping.Doubts
 	left     stamping.Left
+	firsts   stamping.Firsts
 	writer   writer.Config
 	ask      ask.Config
 	tracking tracking.Config
@@ -61,7 +62,7 @@ func (c *Config) InitSteps() *Config {
 	c.tracking = tracking.Config{Common: c.Common, Windows: c.Windows}
 	c.stamping = stamping.Config{
 		Common: c.Common, Stamp: c.Stamp, Except: c.StampExcept, RaiseAcks0: c.RaiseAcks0, LowerAcks: c.RaiseAcks && c.LowerAcks,
-		Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts, Left: &c.left,
+		Receipts: c.Receipts, Journal: c.Journal, Writers: c.Writers, Ends: c.Ends, Doubts: &c.doubts, Left: &c.left, Firsts: &c.firsts,
 	}
 	c.doubts.MaxBytes, c.doubts.MaxAge = c.MemoryBudget/8, c.InDoubtTTL
 	c.writer.Common, c.writer.ConnGeneration = c.Common, c.ConnGeneration

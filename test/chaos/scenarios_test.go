@@ -18,20 +18,19 @@ func TestScenarios_Long(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	kafka.RequireTools(t, missing())
 	for _, s := range []struct {
-		name       string
-		run        func(t *testing.T, name string) outcome
-		unpromised func(verdict) bool // these may have duplicates
-		mayLose    bool               // Kafka itself loses acknowledged records
+		name    string
+		run     func(t *testing.T, name string) outcome
+		mayLose bool // Kafka itself loses acknowledged records
 	}{
-		{"the network is seconds late", lateNetwork, nil, false},
-		{"a tunnel is seconds late", lateTunnel, func(v verdict) bool { return !idempotent(v.mode) }, false},
-		{"a broker's disk is full", diskFull, nil, false},
-		{"unclean leader election", uncleanElection, nil, true},
+		{"the network is seconds late", lateNetwork, false},
+		{"a tunnel is seconds late", lateTunnel, false},
+		{"a broker's disk is full", diskFull, false},
+		{"unclean leader election", uncleanElection, true},
 	} {
 		t.Run(s.name, func(t *testing.T) {
 			o := s.run(t, s.name)
 			fmt.Println(o)
-			mustHold(t, o, s.unpromised, s.mayLose)
+			mustHold(t, o, nil, s.mayLose)
 		})
 	}
 }
@@ -48,8 +47,7 @@ func lateNetwork(t *testing.T, name string) outcome {
 	return begin(t).runs(t, name, franz, nil, late)
 }
 
-// lateTunnel is lateNetwork on loopback. There, a late request looks like the last one of another program, which has exited.
-// So it is written, also behind its retry.
+// lateTunnel is lateNetwork on loopback. There, only its retry tells a late request from the last one of a program that has exited.
 func lateTunnel(t *testing.T, name string) outcome { return begin(t).runs(t, name, franz, nil, late) }
 
 // late delays requests and answers until the clients have given up, sent again, and gone on

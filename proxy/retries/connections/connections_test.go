@@ -11,7 +11,7 @@ import (
 // what it has sent there may come again.
 func TestWritersOfAPartition(t *testing.T) {
 	open := map[dedup.Link]bool{1: true, 2: true, 3: true}
-	w := new(Table).Joins("a")
+	w := new(Table).Joins("a", nil)
 	for _, step := range []struct {
 		closes        dedup.Link
 		writes        dedup.Link
@@ -38,7 +38,7 @@ func TestWritersOfAPartition(t *testing.T) {
 func TestRequestsOfACrowd(t *testing.T) {
 	const count, backlogged = 5000, dedup.Link(77)
 	var table Table
-	w, at, looks := table.Joins("a"), topics.Partition{}, 0
+	w, at, looks := table.Joins("a", nil), topics.Partition{}, 0
 	isOpen := func(dedup.Link) bool { looks++; return true }
 	request := func(link dedup.Link, broker any, isNew bool) {
 		w.Begin(link, at, isOpen)

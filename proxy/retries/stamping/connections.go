@@ -14,12 +14,12 @@ import (
 // A client may have several connections. Its retry often comes over another connection than the first attempt.
 
 // Register records that the connection belongs to the client with its current user and client id.
-func (s *Step) Register() { s.identity = s.cfg.Writers.Joins(s.client.Digest()) }
+func (s *Step) Register() { s.identity = s.cfg.Writers.Joins(s.client.Digest(), s.client.Endpoint) }
 
 // Unregister undoes Register.
 func (s *Step) Unregister() {
 	if s.identity != nil {
-		s.cfg.Writers.Leaves(s.identity)
+		s.cfg.Writers.Leaves(s.identity, s.client.Endpoint)
 		s.identity = nil
 	}
 }
@@ -34,8 +34,9 @@ type otherBroker struct {
 // from other brokers, the result lists those connections. It waits for the connections that the client has closed.
 // The error is ErrOvertaken; see overtaken.go.
 func (s *Step) checkNotOvertaken(p *step.Request) (others []otherBroker, err error) {
-	if !s.hasWritten && s.cfg.Writers.HasSeveral(s.identity) { // a closed connection may not have got as far as to name its partitions
-		s.cfg.Ends.Look()
+	if !s.hasWritten && s.cfg.Writers.HasSeveral(s.identity) {
+		s.cfg.Ends.Look() // a closed connection may not have got as far as to name its partitions
+		s.beginFirsts(p)
 	}
 	s.hasWritten = true
 	before := s.identity.Joined()
@@ -53,7 +54,9 @@ func (s *Step) checkNotOvertaken(p *step.Request) (others []otherBroker, err err
 		others = s.formerBrokers(p, check.joined != before)
 	}
 	if !p.Acks0 {
+		s.checkLate(p)
 		s.awaitClosed(p)
+		s.noteFirsts(p) // only now, so that it has no bearing on the connections that were waited for
 	}
 	if s.isOvertaken(p) {
 		return nil, ErrOvertaken

@@ -17,7 +17,7 @@ func TestSoloEnds(t *testing.T) {
 	t.Parallel()
 	for name, others := range map[string]int32{"remembered": 0, "forgotten": connections.MaxPartitions} {
 		t.Run(name, func(t *testing.T) {
-			cfg, w := &Config{Common: new(step.Common)}, new(connections.Table).Joins("a")
+			cfg, w := &Config{Common: new(step.Common)}, new(connections.Table).Joins("a", nil)
 			connect := func(link dedup.Link) *Step {
 				s := &Step{cfg: cfg, client: &step.Client{Link: link}, identity: w}
 				cfg.Clients.Add(s.client)
@@ -58,7 +58,7 @@ func (c *checkedConn) CheckForDisconnect(int64, bool) { c.checks++ }
 func TestPartitionsShareTheChecks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		cfg, w := &Config{Common: &step.Common{Clock: clock.New()}}, new(connections.Table).Joins("a")
+		cfg, w := &Config{Common: &step.Common{Clock: clock.New()}}, new(connections.Table).Joins("a", nil)
 		wide := &step.Request{Stamps: make([]step.Stamp, 64)}
 		for i := range wide.Stamps {
 			wide.Stamps[i].Place = stamp.Place{Client: "a", Partition: int32(i)}

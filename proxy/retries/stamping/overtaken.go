@@ -22,8 +22,8 @@ var ErrOvertaken = errors.New("the client has come back on another connection")
 // NoteClosed is called once, when the client is seen to have closed the connection. isDirect is peer.IsDirect for it. Any
 // goroutine may call it.
 func (s *Step) NoteClosed(isDirect bool) {
-	// A network can delay the requests and the close, until a newer connection has brought their retries. Without one, a
-	// connection that has written while this one was open belongs to another program.
+	// A network can delay the requests and the close, until a newer connection has brought their retries. On loopback, a
+	// connection that has written while this one was open belongs to another program, unless late.go finds a retry.
 	if !isDirect && s.cfg.Writers.IsFollowed(s.client.Digest(), s.client.Link) {
 		s.client.IsPassed.Store(true)
 	}

@@ -44,6 +44,7 @@ type Config struct {
 	Ends       *peer.Watch
 	Doubts     *Doubts
 	Left       *Left
+	Firsts     *Firsts
 }
 
 // Step handles the batches of one connection.
@@ -76,6 +77,9 @@ type Step struct {
 	openedByDisconnect map[*stamp.Copy]bool // see clearOwn; guarded by conn's lock
 
 	hasTimedOut atomic.Bool // see checkLeftEarly
+
+	firsts     firstBatches
+	quietSince atomic.Int64 // see noteActive
 
 	deciding *step.Request // the request that has claimed receipts, and is not queued yet; guarded by conn's lock
 
@@ -208,6 +212,7 @@ func (s *Step) Take(p *step.Request) error {
 		}
 		p.Batches[i].Disposition = step.Stamped
 	}
+	s.noteActive()
 	if s.isOvertaken(p) { // that may have taken a while
 		return ErrOvertaken
 	}
