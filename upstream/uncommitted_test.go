@@ -45,7 +45,8 @@ func TestRealKafkaShowsUncommittedBatches_Slow(t *testing.T) {
 		if _, err := log.Find(t.Context(), s); !errors.Is(err, kafkalog.ErrNotCommitted) {
 			t.Fatalf("the control: a consumer's search ends with %v", err)
 		}
-		if found, err := log.FindUncommitted(t.Context(), s); err != nil || (found.Batch != nil) != isStored {
+		s.AtLeader = true
+		if found, err := log.Find(t.Context(), s); err != nil || (found.Batch != nil) != isStored {
 			t.Errorf("sequence number %d: %d bytes are found, %v", sequence, len(found.Batch), err)
 		}
 	}

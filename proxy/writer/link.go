@@ -41,6 +41,7 @@ type link struct {
 	queue    linkQueue
 	// missedAt is when a search has missed a mark here, and its pause has begun; see searchPause.
 	missedAt int64
+	marked   net.Conn // the last socket that has carried a mark; a renewed login replaces that of home
 
 	// The other fields are for a set's own connections.
 	addr     string
@@ -151,17 +152,22 @@ func (l *link) answered(response []byte) error {
 	return nil
 }
 
+// socket returns the link's connection, or nil. The lock is held.
+func (l *link) socket() net.Conn {
+	if l.isHome {
+		return l.set.conn.Upstream()
+	}
+	return l.conn
+}
+
 // checkOutOfReach reports whether the link has not connected, or its broker's machine has stopped acknowledging data. It records
 // the result, since the kernel can't be asked once the link is over. The lock is held.
 func (l *link) checkOutOfReach() bool {
-	switch {
-	case !l.isOpen:
+	if !l.isOpen {
 		return true
-	case l.isOver:
-	case l.isHome:
-		l.isUnanswered = peer.IsUnanswered(l.set.conn.Upstream())
-	default:
-		l.isUnanswered = peer.IsUnanswered(l.conn)
+	}
+	if !l.isOver {
+		l.isUnanswered = peer.IsUnanswered(l.socket())
 	}
 	return l.isUnanswered
 }

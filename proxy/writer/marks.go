@@ -10,10 +10,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
 // For a batch with a mark, the search takes the place of the broker's own check; see core/marks.go.
+
+// prepareForMark is called before a link sends a mark. If packets get lost and the connection is closed, the kernel must not
+// deliver the batch once the network is back. It would be stored behind its retry and newer values.
+func (l *link) prepareForMark() {
+	if socket := l.socket(); socket != l.marked {
+		peer.ResetAtEnd(socket)
+		l.marked = socket
+	}
+}
 
 // searchPause returns how long a writer waits before its search. The pause gives a broker time for the requests of connections
 // that have ended. So one is enough for all partitions on a link, until another such request is left behind.
@@ -36,12 +46,8 @@ func (b *wanted) settleMark(ctx context.Context, log *kafkalog.Reader) (kafkalog
 		return kafkalog.Found{}, nil
 	}
 	found, err := findMark(ctx, log, b.search)
-	isHidden := errors.Is(err, kafkalog.ErrNotCommitted)
-	switch {
-	case isHidden && b.leaderSuffices:
-		b.isAtLeader = true
-		return log.FindUncommitted(ctx, b.search)
-	case (isHidden || found.Batch != nil) && b.needsReplicas && lacksReplicas(ctx, log):
+	mayBeStored := found.Batch != nil || errors.Is(err, kafkalog.ErrNotCommitted)
+	if mayBeStored && b.needsReplicas && lacksReplicas(ctx, log) {
 		b.lacksReplicas = true
 		return found, nil
 	}

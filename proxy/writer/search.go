@@ -28,8 +28,6 @@ type wanted struct {
 	search kafkalog.Search
 	// needsReplicas is set for a mark whose client has asked for acks=all. lacksReplicas is set if too few are in sync for that.
 	needsReplicas, lacksReplicas bool
-	// leaderSuffices is set if its client may get what acks=1 promises. isAtLeader is set if it was sought above the high watermark.
-	leaderSuffices, isAtLeader bool
 }
 
 // response returns the response for the batch, if found decides on it.
@@ -44,7 +42,7 @@ func (b *wanted) response(found kafkalog.Found) (r response, ok bool) {
 	if found.Batch == nil || h.LastOffsetDelta+1 < found.Before+b.Records {
 		return r, false
 	}
-	r.Offset, r.AtLeader = found.Offset+int64(found.Before), b.isAtLeader
+	r.Offset, r.AtLeader = found.Offset+int64(found.Before), found.IsUncommitted
 	r.Rest = step.Failure(wire.None)
 	if h.LogAppendTime() {
 		r.Rest.LogAppendTime = h.MaxTimestamp
@@ -87,9 +85,10 @@ func (s *Set) search(w *Writer, l *link) {
 			from = w.lastOffset
 		}
 		needsReplicas := b.Stamp.IsMark() && p.Acks == -1 && !p.AcksRaised && !p.MayLower
-		all = append(all, wanted{Batch: b, needsReplicas: needsReplicas, leaderSuffices: p.MayLower || p.Acks == 1, search: kafkalog.Search{
+		leaderSuffices := b.Stamp.IsMark() && (p.MayLower || p.Acks == 1) // its client may get what acks=1 promises
+		all = append(all, wanted{Batch: b, needsReplicas: needsReplicas, search: kafkalog.Search{
 			ProducerID: b.Stamp.ProducerID, Epoch: b.Stamp.Epoch, BaseSequence: b.Stamp.First, Before: p.Before,
-			From: from, Since: made.Add(-s.cfg.GiveUp), Likely: made, Reach: resolver.Written,
+			From: from, Since: made.Add(-s.cfg.GiveUp), Likely: made, Reach: resolver.Written, AtLeader: leaderSuffices,
 		}})
 	}
 	s.background(func() {

@@ -164,6 +164,7 @@ func (s *Set) sendNext(w *Writer, now int64) bool {
 	}
 	if out.hasMark = out.first.Stamp.IsMark(); out.hasMark {
 		l.queue.markSentAt = now
+		l.prepareForMark()
 	}
 	out.isUnchanged = out.first.inFrame && out.joined == nil && !plan.Bare && plan.Acks == out.first.Acks
 	if plan.Bare {

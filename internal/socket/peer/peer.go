@@ -22,10 +22,16 @@ func Cut(conn net.Conn) { inner(conn).Close() }
 // Reset closes a connection so that the other side's next read or write fails. What was written
 // and has not arrived is lost.
 func Reset(conn net.Conn) {
+	ResetAtEnd(conn)
+	Cut(conn)
+}
+
+// ResetAtEnd makes a connection end like Reset, however it is closed, and also if the process is killed. Otherwise the kernel
+// goes on sending what has not arrived, for minutes.
+func ResetAtEnd(conn net.Conn) {
 	if tcp, ok := inner(conn).(*net.TCPConn); ok {
 		tcp.SetLinger(0)
 	}
-	Cut(conn)
 }
 
 // End is the other end of a connection.

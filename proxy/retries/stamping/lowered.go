@@ -1,11 +1,9 @@
 package stamping
 
 import (
-	"errors"
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/writer"
 	"github.com/oncegate/oncegate/proxy/writer/core"
@@ -40,8 +38,9 @@ func (s *Step) isNewWhileFollowersLag(p *step.Request, r *retry) bool {
 	return s.cfg.Receipts.Compare(p.Stamps[r.index].Place, r.digests) != stamp.Proven
 }
 
-// waitsInVain reports whether a search for the retry in batch i has failed for too long because of the followers. Its client
-// would get errors until they are back, and lose the messages behind it. So the retry is stored again.
-func (s *Step) waitsInVain(p *step.Request, i int, c *stamp.Copy, err error) bool {
-	return errors.Is(err, kafkalog.ErrNotCommitted) && s.MayLower(p, i) && time.Since(time.UnixMilli(c.Since())) > s.cfg.GiveUp
+// leaderSuffices reports whether the retry in batch i has waited long enough for the followers to get copy c. Its client would
+// get errors until they are back, and lose the messages behind it. So a copy that only the leader has counts. If the
+// broker does not show those, the retry is stored again.
+func (s *Step) leaderSuffices(p *step.Request, i int, c *stamp.Copy) bool {
+	return s.MayLower(p, i) && time.Since(time.UnixMilli(c.Since())) > s.cfg.GiveUp
 }

@@ -2,6 +2,7 @@ package stamping
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/resolver"
@@ -20,15 +21,16 @@ func (s *Step) search(p *step.Request, r *retry, c *stamp.Copy) error {
 		s.cfg.Receipts.Deleted(c)
 		return nil
 	}
-	part := &s.view.Partitions[r.index]
+	part, leaderSuffices := &s.view.Partitions[r.index], s.leaderSuffices(p, r.index, c)
 	find := func(ctx context.Context, search kafkalog.Search) (kafkalog.Found, error) {
+		search.AtLeader = leaderSuffices
 		return s.find(ctx, r, c, search)
 	}
 	attempt, err := s.cfg.Receipts.Search(s.client.Ctx, c, r.digests, s.client.Topics.Name(part.Topic, part.TopicID), find, s.client.Log())
 	if attempt != nil {
 		return s.resend(p, r, c, attempt)
 	}
-	if s.waitsInVain(p, r.index, c, err) {
+	if leaderSuffices && errors.Is(err, kafkalog.ErrNotCommitted) {
 		s.cfg.Receipts.Deleted(c)
 		return nil
 	}

@@ -444,6 +444,29 @@ func TestMarkedBatchIsFoundAtItsLeader(t *testing.T) {
 	Expect(t, "the log's end", r.Direct(t).End(0), 1)
 }
 
+// The followers stay away, and Oncegate is killed. The retry waits for them only until GiveUp, and is stored once.
+func TestMarkedBatchIsFoundAtItsLeaderAfterAKill(t *testing.T) {
+	t.Parallel()
+	for name, kill := range map[string]func(*Journaled, *testing.T, ...func(*proxy.Config)) *Journaled{
+		"back at once": func(r *Journaled, t *testing.T, change ...func(*proxy.Config)) *Journaled {
+			return NewJournaled(t, r.Broker, r.Snapshot(t), change...)
+		},
+		"back late": (*Journaled).KillForLong,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			first, client, handled := NewUnanswered(t, []bool{true})
+			hideFromConsumers(compacted(t, first.Broker), func() bool { return true })
+			client.Send(keyed(1, "a"))
+			Eventually(t, "it is in flight", handled)
+			second := kill(first, t, raiseAuto, func(c *proxy.Config) { c.GiveUp = 2 * time.Second })
+			client = second.Dial(t)
+			Eventually(t, "the retry succeeds", func() bool { return client.Produce(keyed(1, "a"))[0].Code == wire.None })
+			Expect(t, "the log's end", second.Direct(t).End(0), 1)
+		})
+	}
+}
+
 // setAppendTime gives a batch the current time, as a topic with LogAppendTime does. The embedded broker would break its checksum.
 func setAppendTime(batch []byte) {
 	const firstTimestamp, maxTimestamp = 27, 35 // where the header has them
