@@ -27,25 +27,39 @@ import (
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
+// By default, a full memory for ids refuses all new ones, so the modest client is served only if its topic has no rule.
+// With IDEMPOTENCY_BYTES, the oldest ids are forgotten, and it is served under the rule.
+const (
+	noIDs        = "no rule"
+	keptIDs      = "a rule"
+	forgottenIDs = "a rule that forgets"
+)
+
 // A greedy client fills every table of an Oncegate that has the default settings and a real memory
 // limit. Oncegate must stay alive, keep serving a modest client, and lose none of its messages.
 func TestEveryTableFull_Long(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	for _, c := range []struct {
 		mebibytes, connections int
-		rule, stateInMemory    bool
+		ids                    string
+		stateInMemory          bool
 	}{
-		{512, 2000, false, true},
-		{512, 2000, true, true},
-		{256, 2000, false, true},
-		{256, 200, true, false}, // the ids take a quarter, so there is no room for more
+		{512, 2000, noIDs, true},
+		{512, 2000, keptIDs, true},
+		{512, 2000, forgottenIDs, true},
+		{256, 2000, noIDs, true},
+		{256, 200, keptIDs, false}, // the ids take a quarter, so there is no room for more
+		{256, 200, forgottenIDs, false},
 	} {
-		t.Run(fmt.Sprintf("%d MiB, rule %t", c.mebibytes, c.rule), func(t *testing.T) {
+		t.Run(fmt.Sprintf("%d MiB, %s", c.mebibytes, c.ids), func(t *testing.T) {
 			box := newContainer(t, c.mebibytes<<20)
 			broker, direct := audited.Cluster(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "modest", "left-out"), kfake.SeedTopics(greedyPartitions, "greedy", "other"))
 			env := []string{"LOG_LEVEL=info", "FRAME_TIMEOUT=10m"}
-			if c.rule {
-				env = append(env, "IDEMPOTENCY_KEYS=modest,greedy header:id enforce dead-letter=left-out")
+			switch c.ids {
+			case keptIDs:
+				env = append(env, "IDEMPOTENCY_KEYS=greedy header:id enforce dead-letter=left-out")
+			case forgottenIDs:
+				env = append(env, "IDEMPOTENCY_KEYS=modest,greedy header:id enforce dead-letter=left-out", "IDEMPOTENCY_BYTES=64MiB")
 			}
 			if c.stateInMemory {
 				env = append(env, "STATE_DIR="+folderInMemory(t))
@@ -176,7 +190,8 @@ func (g *greedy) together(all ...func(*raw.Conn)) {
 // compressed returns a request with one compressed batch.
 func compressed(topic string, all []kmsg.Record) *kmsg.ProduceRequest {
 	var body bytes.Buffer
-	w := gzip.NewWriter(&body)
+	// At a lower level, the requests of inflate are too large for the extra memory, and wait for the budget.
+	w, _ := gzip.NewWriterLevel(&body, gzip.BestCompression)
 	w.Write(batches.Records(all...))
 	w.Close()
 	header := batches.Plain()
