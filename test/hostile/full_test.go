@@ -48,8 +48,8 @@ func TestEveryTableFull_Long(t *testing.T) {
 		{512, 2000, keptIDs, true},
 		{512, 2000, forgottenIDs, true},
 		{256, 2000, noIDs, true},
-		{256, 200, keptIDs, false}, // the ids take a quarter, so there is no room for more
-		{256, 200, forgottenIDs, false},
+		{272, 200, keptIDs, false}, // the ids take 74 MiB, so there is no room for more connections
+		{272, 200, forgottenIDs, false},
 	} {
 		t.Run(fmt.Sprintf("%d MiB, %s", c.mebibytes, c.ids), func(t *testing.T) {
 			box := newContainer(t, c.mebibytes<<20)
@@ -282,9 +282,9 @@ func (g *greedy) inflate(c *raw.Conn) {
 	}
 }
 
-// repeat sends a batch that makes many dead letters.
+// repeat sends a batch that makes many dead letters. Its id is the first of fillIDs, since a full memory takes no new one.
 func (g *greedy) repeat(c *raw.Conn) {
-	g.ask(c, compressed("greedy", slices.Repeat([]kmsg.Record{withID("again", []byte("x"))}, 100_000)))
+	g.ask(c, compressed("greedy", slices.Repeat([]kmsg.Record{withID("0-0", []byte("x"))}, 100_000)))
 }
 
 // holdBudget sends large requests without their last byte, until some have to wait for memory.
