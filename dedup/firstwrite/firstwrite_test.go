@@ -12,7 +12,7 @@ var firstSlot, otherSlot = keys.Slot{ProducerID: 1}, keys.Slot{ProducerID: 2}
 // recordsOf returns a record for each letter. "-" is a record without an id.
 func recordsOf(ids string) (all []keys.Record) {
 	for _, id := range ids {
-		r := keys.Record{Mark: uint64(id)}
+		r := keys.Record{Fingerprint: uint64(id)}
 		if id != '-' {
 			r.Key = keys.Key{uint64(id)}
 		}

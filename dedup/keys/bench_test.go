@@ -20,7 +20,7 @@ func BenchmarkKeys(b *testing.B) {
 				fill := func(from int) {
 					for i := range batch {
 						n := uint64(from + i + 1) // the zero Key is none
-						batch[i] = Record{Key: Key{n * 0x9e3779b97f4a7c15, n}, Mark: n}
+						batch[i] = Record{Key: Key{n * 0x9e3779b97f4a7c15, n}, Fingerprint: n}
 					}
 				}
 				b.ResetTimer()

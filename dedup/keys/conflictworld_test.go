@@ -14,7 +14,7 @@ const rival = 'f'
 
 // record returns the record that a letter stands for.
 func (w *world) record(letter rune) Record {
-	r := Record{Mark: markOf(letter)}
+	r := Record{Fingerprint: markOf(letter)}
 	if letter < 'a' {
 		return r
 	}

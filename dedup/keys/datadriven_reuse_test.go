@@ -22,7 +22,7 @@ type loanDialogue struct {
 // sequence.
 func stamped(letters string, first int32) (all []Record) {
 	for i, r := range letters {
-		record := Record{Key: Key{uint64(r), 1}, Mark: uint64(r)}
+		record := Record{Key: Key{uint64(r), 1}, Fingerprint: uint64(r)}
 		if r < 'a' {
 			record.Key[1] = 2 + uint64(first) + uint64(i)
 		}

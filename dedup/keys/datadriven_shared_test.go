@@ -29,7 +29,7 @@ type sharedBatch struct {
 
 func (b *sharedBatch) records() (all []Record) {
 	for _, r := range b.letters {
-		all = append(all, Record{Key: Key{uint64(r), 1}, Mark: uint64(r)})
+		all = append(all, Record{Key: Key{uint64(r), 1}, Fingerprint: uint64(r)})
 	}
 	return all
 }

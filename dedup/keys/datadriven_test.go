@@ -53,7 +53,7 @@ func parse(word string) Record {
 	if at := strings.IndexAny(word, ":/"); at > 0 {
 		r := parse(word[:at])
 		// All contents have the same Sum, unless they differ in length.
-		if r.Sum, r.LongSum = Exact(parse(word[at+1:]).Mark<<16 | uint64(len(word)-at)); word[at] == '/' {
+		if r.Sum, r.LongSum = Exact(parse(word[at+1:]).Fingerprint<<16 | uint64(len(word)-at)); word[at] == '/' {
 			r.LongSum = LongSum{}
 		}
 		return r
@@ -63,9 +63,9 @@ func parse(word string) Record {
 		sum = sum*257 + uint64(c)
 	}
 	if word[0] == '-' {
-		return Record{Mark: sum}
+		return Record{Fingerprint: sum}
 	}
-	return Record{Key: Key{sum, 1}, Mark: sum}
+	return Record{Key: Key{sum, 1}, Fingerprint: sum}
 }
 
 func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {

@@ -206,7 +206,7 @@ func BenchmarkFullMemory(b *testing.B) {
 			for i := range batch {
 				n++
 				mixed := (n*0x9e3779b97f4a7c15 ^ n*0x9e3779b97f4a7c15>>29) * 0xbf58476d1ce4e5b9
-				batch[i] = Record{Key: Key{mixed ^ mixed>>32, n}, Mark: n}
+				batch[i] = Record{Key: Key{mixed ^ mixed>>32, n}, Fingerprint: n}
 			}
 			v := table.Submit(batch, Slot{})
 			table.Acknowledged(&v, batch, 0)

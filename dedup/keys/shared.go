@@ -16,7 +16,7 @@ type Held struct {
 // The store must have answered for every id. Otherwise the slot may have pending ids that the table does
 // not know of.
 //
-// Of several records with the same Mark, the caller must claim only the first, and copy its result to the
+// Of several records with the same Fingerprint, the caller must claim only the first, and copy its result to the
 // others. So records that look the same are always in one slot. Otherwise one of them in the log could be mistaken
 // for another.
 //

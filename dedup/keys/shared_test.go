@@ -4,7 +4,7 @@ import "testing"
 
 // Three ids are stored, and one is pending in another slot. The caller has the second and third record stored again.
 func TestSharedTableForgetsNoID(t *testing.T) {
-	batch := []Record{{Key: Key{1, 1}, Mark: 1}, {Key: Key{2, 2}, Mark: 2}, {Key: Key{3, 3}, Mark: 3}, {Key: Key{4, 4}, Mark: 4}}
+	batch := []Record{{Key: Key{1, 1}, Fingerprint: 1}, {Key: Key{2, 2}, Fingerprint: 2}, {Key: Key{3, 3}, Fingerprint: 3}, {Key: Key{4, 4}, Fingerprint: 4}}
 	held := []Held{{Stored: true}, {Stored: true}, {Stored: true}, {Slot: Slot{ProducerID: 1}}}
 	newSlot := Slot{ProducerID: 2}
 	table, _ := Shared(batch, held, newSlot)

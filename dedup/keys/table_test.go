@@ -60,7 +60,7 @@ func TestClaimIsListedWithoutItsFirstID(t *testing.T) {
 
 // An id has moved from one claim to another. The first slot then turns out to be empty.
 func TestOldClaimFreesNoIDOfAnother(t *testing.T) {
-	batch := []Record{{Key: Key{1, 1}, Mark: 1}}
+	batch := []Record{{Key: Key{1, 1}, Fingerprint: 1}}
 	table := NewTable(NewWindow(1))
 	old := table.Submit(batch, Slot{ProducerID: 1}).Claim
 	current := table.Restore(Slot{ProducerID: 2}, 1, batch)

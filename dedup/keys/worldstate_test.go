@@ -87,7 +87,7 @@ func (w *world) key() string {
 				d.numbers(min(p.writers, forEver/2))
 			}
 			for _, r := range p.records {
-				d.numbers(int(r.Mark))
+				d.numbers(int(r.Fingerprint))
 				d.content(r.LongSum)
 			}
 		}

@@ -9,8 +9,8 @@ import (
 // were sent before the client knew. Otherwise they would overtake those that it will send again.
 type failure struct {
 	response wire.PartitionResponse
-	request  int       // the number of the oldest request that has failed, or 0; its response may wait for earlier ones
-	arrived  step.Mark // the requests that have come while that response was not written
+	request  int         // the number of the oldest request that has failed, or 0; its response may wait for earlier ones
+	arrived  step.Cutoff // the requests that have come while that response was not written
 	// until is set if the error names another leader. What comes within a round trip would only get the same error, but
 	// later than the client's retries.
 	until int64
@@ -23,7 +23,7 @@ func (j *Job) Seal() (isSealed bool) {
 	c := j.set.conn
 	c.Lock()
 	defer c.Unlock()
-	if c.Queued(1) != nil || !c.HasPassed(c.Mark()) {
+	if c.Queued(1) != nil || !c.HasPassed(c.Cutoff()) {
 		j.writer.isSealed = true
 	}
 	return j.writer.isSealed
@@ -45,7 +45,7 @@ func (s *Set) failAs(w *Writer, a wire.PartitionResponse, isOwn bool) {
 // noteFailure records that all parts of a writer have failed.
 func (s *Set) noteFailure(w *Writer, a wire.PartitionResponse, request int) {
 	if w.failure == nil {
-		w.failure = &failure{response: a, request: request, arrived: s.conn.Mark()}
+		w.failure = &failure{response: a, request: request, arrived: s.conn.Cutoff()}
 		if a.NamesLeader() {
 			w.failure.until = s.cfg.Clock.Now() + w.core.RoundTrip()
 		}
@@ -64,7 +64,7 @@ func (s *Set) failureOf(w *Writer) *wire.PartitionResponse {
 		return nil
 	case s.gone, w.isSealed:
 	case s.isUnanswered(f.request):
-		f.arrived = s.conn.Mark()
+		f.arrived = s.conn.Cutoff()
 	case s.conn.HasPassed(f.arrived) && s.cfg.Clock.Now() >= f.until:
 		w.failure = nil
 		return nil

@@ -177,7 +177,7 @@ func (j *Job) stopPreparing() {
 func (j *Job) awaitsRound() bool { return j.round != nil && j.round.preparing > 0 }
 
 // Write writes a batch into a slot, with acks=all, and waits for the result. Other batches may have filled the
-// slot, so only the filter can tell what the response proves. If Result.Together is set, the writer has failed.
+// slot, so only the filter can tell what the response proves. If Result.AllFailed is set, the writer has failed.
 func (j *Job) Write(batch []byte, slot core.Stamp) Result {
 	s, w, first := j.set, j.writer, j.Parts[0]
 	writeStamp(batch, slot)

@@ -126,7 +126,7 @@ func (s *Set) surveyHealthy(named leaders, now int64) healthy {
 	}
 	// They may be unread in the socket. Or they wait in a client that has reached its limit of requests in flight, which
 	// is one for aiokafka. Such a client falls silent.
-	isUnread := !s.conn.HasPassed(s.conn.Mark())
+	isUnread := !s.conn.HasPassed(s.conn.Cutoff())
 	h.mayWait = h.isWritten && isUnread || isLedHere && now-s.addedAt >= int64(silentAfter)
 	return h
 }

@@ -20,12 +20,12 @@ func (s *Set) QueueBehind(w *Writer, older *Set) {
 		return
 	}
 	older.conn.Lock()
-	mark := older.conn.Mark()
+	cutoff := older.conn.Cutoff()
 	other := older.writers[w.Partition]
-	count := older.addedBy(w.Partition, mark)
+	count := older.addedBy(w.Partition, cutoff)
 	isClear := older.hasAnswered(w.Partition, count)
 	waitsForUs := other != nil && slices.Contains(other.queuedBehind, s)
-	older.wanted = mark
+	older.wanted = cutoff
 	older.conn.Wake()
 	older.conn.Unlock()
 	if isClear || waitsForUs {
@@ -38,7 +38,7 @@ func (s *Set) QueueBehind(w *Writer, older *Set) {
 	}
 	w.queuedBehind = append(w.queuedBehind, older)
 	s.background(func() {
-		s.awaitOlder(w.Partition, older, mark, count)
+		s.awaitOlder(w.Partition, older, cutoff, count)
 		s.change(func() {
 			at := slices.Index(w.queuedBehind, older)
 			w.queuedBehind = slices.Delete(w.queuedBehind, at, at+1)
@@ -50,9 +50,9 @@ func (s *Set) QueueBehind(w *Writer, older *Set) {
 // IsWanted reports whether another connection waits for the current request; see QueueBehind. The lock is held.
 func (s *Set) IsWanted() bool { return !s.conn.HasPassed(s.wanted) }
 
-// awaitOlder waits until another set has answered the parts for a partition that had arrived at mark, but no longer
+// awaitOlder waits until another set has answered the parts for a partition that had arrived at cutoff, but no longer
 // than GiveUp. count is the result of addedBy.
-func (s *Set) awaitOlder(at topics.Partition, older *Set, mark step.Mark, count uint64) {
+func (s *Set) awaitOlder(at topics.Partition, older *Set, cutoff step.Cutoff, count uint64) {
 	deadline := time.Now().Add(s.cfg.GiveUp)
 	for pause := time.Millisecond; time.Now().Before(deadline); pause = backoff.NextLook(pause) {
 		select {
@@ -63,7 +63,7 @@ func (s *Set) awaitOlder(at topics.Partition, older *Set, mark step.Mark, count 
 		older.Hurry(at, true) // the client has moved to another broker
 		older.conn.Lock()
 		if count == unknownCount {
-			count = older.addedBy(at, mark)
+			count = older.addedBy(at, cutoff)
 		}
 		w, isDone := older.writers[at], older.closed || older.hasAnswered(at, count)
 		// If both began to wait at the same moment, the newer connection goes on waiting.
@@ -77,11 +77,11 @@ func (s *Set) awaitOlder(at topics.Partition, older *Set, mark step.Mark, count 
 
 const unknownCount = math.MaxUint64
 
-// addedBy returns how many parts a partition has got, or unknownCount if requests before a mark are still to come. The lock
+// addedBy returns how many parts a partition has got, or unknownCount if requests before a cutoff are still to come. The lock
 // is held.
-func (s *Set) addedBy(at topics.Partition, mark step.Mark) uint64 {
+func (s *Set) addedBy(at topics.Partition, cutoff step.Cutoff) uint64 {
 	switch w := s.writers[at]; {
-	case !s.conn.HasPassed(mark):
+	case !s.conn.HasPassed(cutoff):
 		return unknownCount
 	case w == nil:
 		return 0
@@ -101,14 +101,14 @@ func (s *Set) hasAnswered(at topics.Partition, count uint64) bool {
 // requests may call it.
 func (s *Set) AwaitReading(older *Set) bool {
 	older.conn.Lock()
-	mark := older.conn.Mark()
+	cutoff := older.conn.Cutoff()
 	if older.client.Disconnected.Load() { // more may be on its way from the client's kernel
-		mark.Bytes = math.MaxInt64
+		cutoff.Bytes = math.MaxInt64
 	}
-	older.awaited = mark
+	older.awaited = cutoff
 	older.conn.Unlock()
 	deadline := time.Now().Add(s.cfg.GiveUp)
-	for pause := time.Millisecond; !older.conn.HasPassed(mark) && time.Now().Before(deadline); pause = backoff.NextLook(pause) {
+	for pause := time.Millisecond; !older.conn.HasPassed(cutoff) && time.Now().Before(deadline); pause = backoff.NextLook(pause) {
 		older.conn.Wake()
 		s.conn.Lock()
 		holdsOthers := s.IsWanted() || s.IsAwaited()
@@ -118,14 +118,14 @@ func (s *Set) AwaitReading(older *Set) bool {
 		}
 		_ = s.conn.Wait(nil, time.After(pause))
 	}
-	return older.conn.HasPassed(mark)
+	return older.conn.HasPassed(cutoff)
 }
 
 // AwaitClosed is AwaitReading for a connection that its client has closed. Thousands of those can wait in line, so it does not poll.
 // Only a wait for a newer connection can close a circle, so only that ends when another connection waits here.
 func (s *Set) AwaitClosed(other *Set, deadline time.Time) bool {
 	other.conn.Lock()
-	other.awaited = other.conn.Mark()
+	other.awaited = other.conn.Cutoff()
 	other.awaited.Bytes = math.MaxInt64 // more may be on its way from the client's kernel
 	other.conn.Unlock()
 	other.conn.Wake()

@@ -198,11 +198,11 @@ func (s *Set) collect(w *Writer) {
 			continue
 		}
 		if !a.Filtered {
-			p.Outcome, p.Response, p.Resent, p.Together = a.Outcome, responseFor(a), a.Resent, a.Together
+			p.Outcome, p.Response, p.Resent, p.AllFailed = a.Outcome, responseFor(a), a.Resent, a.AllFailed
 			p.WrittenAt, p.StampRefusal, p.Lasts = p.Response.BaseOffset, a.StampRefusal, a.Lasts
 			p.Lowered = a.Lowered
 		}
-		if a.Together && failedIn == 0 && p.Request != nil {
+		if a.AllFailed && failedIn == 0 && p.Request != nil {
 			failedIn = p.Request.Number
 		}
 		s.setWaiting(p, false)
@@ -211,7 +211,7 @@ func (s *Set) collect(w *Writer) {
 		}
 		if a.Outcome == core.Stored && !a.Filtered {
 			s.noteStored(w, p)
-		} else if !a.Together {
+		} else if !a.AllFailed {
 			w.route.noteProgress()
 		}
 		s.leftDoubts = s.leftDoubts || a.Outcome == core.InDoubt && p.Origin == core.Fresh
@@ -221,7 +221,7 @@ func (s *Set) collect(w *Writer) {
 			s.done = append(s.done, p)
 		}
 	}
-	if n := len(answers); n > 0 && answers[n-1].Together {
+	if n := len(answers); n > 0 && answers[n-1].AllFailed {
 		s.noteFailure(w, answers[n-1].Response.Rest, failedIn)
 	}
 	clear(answers)
@@ -275,12 +275,12 @@ func responseFor(a *core.Answer[*Part, wire.PartitionResponse]) wire.PartitionRe
 		r = step.Failure(wire.NotEnoughReplicasAfterAppend)
 	case a.Joined && len(a.Response.Invalid) > 0:
 		r = r.ForRecords(a.Before, a.Part.header.RecordCount)
-	case a.Together:
+	case a.AllFailed:
 		r.BaseOffset = step.UnknownOffset
 	case a.Joined && r.BaseOffset > 0:
 		r.BaseOffset += int64(a.Before)
 	}
-	isForClient := a.Together || a.Part.Origin == core.Fresh
+	isForClient := a.AllFailed || a.Part.Origin == core.Fresh
 	if isForClient && a.Outcome == core.InDoubt && r.ErrorCode == wire.NotEnoughReplicas { // that code would say that nothing is stored
 		r.ErrorCode = wire.NotEnoughReplicasAfterAppend
 	}

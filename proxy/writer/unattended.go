@@ -89,8 +89,8 @@ func (*noConn) Upstream() net.Conn                           { return nil }
 func (*noConn) HasNoTimeFor(time.Duration) bool              { return false }
 func (*noConn) FlushSoon()                                   {}
 func (*noConn) FlushResponses()                              {}
-func (*noConn) Mark() step.Mark                              { return step.Mark{} }
-func (*noConn) HasPassed(step.Mark) bool                     { return true }
+func (*noConn) Cutoff() step.Cutoff                          { return step.Cutoff{} }
+func (*noConn) HasPassed(step.Cutoff) bool                   { return true }
 func (*noConn) ReadingEnded() <-chan struct{}                { return nil }
 func (*noConn) Wake()                                        {}
 func (*noConn) Queued(int) *step.Request                     { return nil }

@@ -84,8 +84,8 @@ type Conn interface {
 
 	// Queued returns the i-th oldest request whose response is not written yet, or nil. The lock is held.
 	Queued(i int) *step.Request
-	Mark() step.Mark
-	HasPassed(step.Mark) bool
+	Cutoff() step.Cutoff
+	HasPassed(step.Cutoff) bool
 	// ReadingEnded is closed once the connection queues no more requests.
 	ReadingEnded() <-chan struct{}
 	Wake()
@@ -166,7 +166,7 @@ type Result struct {
 	Response   wire.PartitionResponse
 	Resent     bool  // its batch was sent more than once
 	Lost       bool  // a response to it was lost
-	Together   bool  // all parts have failed with this error
+	AllFailed  bool  // all parts have failed with this error
 	Lasts      bool  // smaller batches of the filter would get the same error
 	IsOwnError bool  // the error is the filter's, and not a broker's
 	Newest     int64 // the newest timestamp in its batch
@@ -276,8 +276,8 @@ type Set struct {
 	// waitingBytes is the size of the parts that are in no batch and no job. It limits what is read from the client.
 	waitingBytes int
 	stalledJobs  atomic.Int32 // see Job.Stall
-	wanted       step.Mark    // another connection's writer waits for the requests up to here
-	awaited      step.Mark    // another connection's reader does
+	wanted       step.Cutoff  // another connection's writer waits for the requests up to here
+	awaited      step.Cutoff  // another connection's reader does
 	isWatched    bool         // the goroutine that reads the requests waits for a change
 	awaitsEnd    bool         // somebody waits until the writers are done
 	isFar        bool         // Kafka is far away

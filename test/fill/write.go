@@ -23,7 +23,7 @@ func open(addr string) (*redisstore.Store, error) {
 // record returns record number n. Its key is as random as a digest.
 func record(n int64) keys.Record {
 	random := rand.NewPCG(uint64(n), 1)
-	return keys.Record{Key: keys.Key{random.Uint64(), random.Uint64()}, Mark: random.Uint64(), Sum: uint16(random.Uint64())}
+	return keys.Record{Key: keys.Key{random.Uint64(), random.Uint64()}, Fingerprint: random.Uint64(), Sum: uint16(random.Uint64())}
 }
 
 // claim tries again while the store stalls, as a producer would.

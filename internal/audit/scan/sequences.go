@@ -15,8 +15,8 @@ import (
 // partition.
 const maxUnseen = 1 << 16
 
-// mark holds what the sequence check needs of a batch.
-type mark struct {
+// batchHead holds what the sequence check needs of a batch.
+type batchHead struct {
 	producer  int64
 	offset    int64
 	partition int32
@@ -25,24 +25,24 @@ type mark struct {
 	epoch     int16
 }
 
-func (m *mark) records() int64 { return int64(sequence.Distance(m.base, m.last)) + 1 }
+func (m *batchHead) records() int64 { return int64(sequence.Distance(m.base, m.last)) + 1 }
 
-func (m *mark) sequences() *Sequences { return &Sequences{m.producer, m.epoch, m.base, m.last} }
+func (m *batchHead) sequences() *Sequences { return &Sequences{m.producer, m.epoch, m.base, m.last} }
 
-// newMarkSpill returns a spill that sorts by partition and producer. Later epochs
+// newHeadSpill returns a spill that sorts by partition and producer. Later epochs
 // come first, so that batches of an old epoch can be compared with the start of a
 // newer one.
-func newMarkSpill(place spillPlace, memory int64) *spill[mark] {
-	return &spill[mark]{
+func newHeadSpill(place spillPlace, memory int64) *spill[batchHead] {
+	return &spill[batchHead]{
 		spillPlace: place,
 		limit:      itemsIn(memory, 32),
 		size:       30,
-		compare: func(a, b mark) int {
+		compare: func(a, b batchHead) int {
 			return cmp.Or(
 				cmp.Compare(a.partition, b.partition), cmp.Compare(a.producer, b.producer),
 				cmp.Compare(b.epoch, a.epoch), cmp.Compare(a.offset, b.offset))
 		},
-		encode: func(b []byte, m *mark) {
+		encode: func(b []byte, m *batchHead) {
 			binary.BigEndian.PutUint64(b, uint64(m.producer))
 			binary.BigEndian.PutUint64(b[8:], uint64(m.offset))
 			binary.BigEndian.PutUint32(b[16:], uint32(m.partition))
@@ -50,8 +50,8 @@ func newMarkSpill(place spillPlace, memory int64) *spill[mark] {
 			binary.BigEndian.PutUint32(b[24:], uint32(m.last))
 			binary.BigEndian.PutUint16(b[28:], uint16(m.epoch))
 		},
-		decode: func(b []byte, m *mark) {
-			*m = mark{
+		decode: func(b []byte, m *batchHead) {
+			*m = batchHead{
 				producer:  int64(binary.BigEndian.Uint64(b)),
 				offset:    int64(binary.BigEndian.Uint64(b[8:])),
 				partition: int32(binary.BigEndian.Uint32(b[16:])),
@@ -69,9 +69,9 @@ type sequenceCheck struct {
 	list  *listing
 	whole map[int32]bool // partitions that are read from their first record
 
-	current mark  // the last batch, with the producer, epoch and partition being checked
-	newer   int64 // offset of the first batch of a newer epoch
-	next    int64 // the next expected sequence; sequences are unwrapped to 64 bits here
+	current batchHead // the last batch, with the producer, epoch and partition being checked
+	newer   int64     // offset of the first batch of a newer epoch
+	next    int64     // the next expected sequence; sequences are unwrapped to 64 bits here
 	unseen  []unseen
 	recent  [512]stored // to find the original of a duplicate
 
@@ -94,7 +94,7 @@ type stored struct{ from, to, offset int64 }
 // noOffset is higher than any offset.
 const noOffset = math.MaxInt64
 
-func (s *sequenceCheck) add(m *mark) {
+func (s *sequenceCheck) add(m *batchHead) {
 	sameProducer := s.batches > 0 && m.partition == s.current.partition && m.producer == s.current.producer
 	if !sameProducer || m.epoch != s.current.epoch {
 		first := s.finish()
@@ -122,7 +122,7 @@ func (s *sequenceCheck) add(m *mark) {
 }
 
 // begin takes the first batch of an epoch.
-func (s *sequenceCheck) begin(m *mark) {
+func (s *sequenceCheck) begin(m *batchHead) {
 	s.sessions++
 	s.batches, s.firstOffset = 0, m.offset
 	from := int64(m.base)
@@ -139,7 +139,7 @@ func (s *sequenceCheck) begin(m *mark) {
 }
 
 // follow takes a further batch of the same epoch.
-func (s *sequenceCheck) follow(m *mark) {
+func (s *sequenceCheck) follow(m *batchHead) {
 	// Unwrap the sequence to the value that is nearest to next.
 	ahead := int64(sequence.Diff(sequence.Wrap(s.next), m.base))
 	from := s.next + ahead
@@ -154,7 +154,7 @@ func (s *sequenceCheck) follow(m *mark) {
 	s.store(from, m)
 }
 
-func (s *sequenceCheck) store(from int64, m *mark) {
+func (s *sequenceCheck) store(from int64, m *batchHead) {
 	s.recent[s.batches%len(s.recent)] = stored{from, from + m.records(), m.offset}
 }
 
@@ -169,7 +169,7 @@ func (s *sequenceCheck) addGap(u unseen) {
 
 // addOverlap takes sequences below the expected one. They either fill gaps, out of order, or are
 // duplicates.
-func (s *sequenceCheck) addOverlap(m *mark, from, to int64) {
+func (s *sequenceCheck) addOverlap(m *batchHead, from, to int64) {
 	if s.list != nil {
 		s.listRecords(m, from, to)
 	}
@@ -205,7 +205,7 @@ func (s *sequenceCheck) addOverlap(m *mark, from, to int64) {
 }
 
 // listRecords lists those of a batch's sequences that were stored before. from is its first sequence.
-func (s *sequenceCheck) listRecords(m *mark, from, to int64) {
+func (s *sequenceCheck) listRecords(m *batchHead, from, to int64) {
 	earlier := slices.Clone(s.recent[:min(s.batches, len(s.recent))])
 	earlier = slices.DeleteFunc(earlier, func(r stored) bool { return r.to <= from || to <= r.from })
 	slices.SortStableFunc(earlier, func(a, b stored) int { return cmp.Compare(a.offset, b.offset) })

@@ -11,27 +11,27 @@ import (
 
 // parseLog reads lines "producer/epoch first-last". The offset of each batch follows
 // the one before.
-func parseLog(t *testing.T, text string) (marks []mark) {
+func parseLog(t *testing.T, text string) (heads []batchHead) {
 	t.Helper()
 	var offset int64
 	for part := range strings.SplitSeq(text, ",") {
-		var m mark
+		var m batchHead
 		if _, err := fmt.Sscanf(strings.TrimSpace(part), "%d/%d %d-%d", &m.producer, &m.epoch, &m.base, &m.last); err != nil {
 			t.Fatalf("%q: %v", part, err)
 		}
 		m.offset = offset
 		offset += m.records()
-		marks = append(marks, m)
+		heads = append(heads, m)
 	}
-	return marks
+	return heads
 }
 
-func checkSequences(t interface{ Fatal(...any) }, marks []mark, whole bool) *findings {
+func checkSequences(t interface{ Fatal(...any) }, heads []batchHead, whole bool) *findings {
 	found := newFindings(100)
 	found.check(DuplicateBySequence, Gap, OrderBreak)
 	s := &sequenceCheck{found: found, whole: map[int32]bool{0: whole}, newer: noOffset}
-	sorter := newMarkSpill(inDir(""), minMemory)
-	for _, m := range marks {
+	sorter := newHeadSpill(inDir(""), minMemory)
+	for _, m := range heads {
 		if err := sorter.add(m); err != nil {
 			t.Fatal(err)
 		}
@@ -109,11 +109,11 @@ func TestCutLogStartsAnywhere(t *testing.T) {
 
 // More open gaps than fit in memory are still counted.
 func TestManyGaps(t *testing.T) {
-	var marks []mark
+	var heads []batchHead
 	for i := range int32(maxUnseen + 100) {
-		marks = append(marks, mark{base: 2 * i, last: 2 * i, offset: int64(i)})
+		heads = append(heads, batchHead{base: 2 * i, last: 2 * i, offset: int64(i)})
 	}
-	if got := checkSequences(t, marks, true).counts[Gap].Found; got != maxUnseen+99 {
+	if got := checkSequences(t, heads, true).counts[Gap].Found; got != maxUnseen+99 {
 		t.Errorf("found %d gaps", got)
 	}
 }
@@ -121,16 +121,16 @@ func TestManyGaps(t *testing.T) {
 // For random logs, the check agrees with a simple one that keeps all sequences.
 func TestSequencesAgreeWithDumbTwin(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var marks []mark
+		var heads []batchHead
 		for offset := range int64(rapid.IntRange(0, 20).Draw(t, "batches")) {
 			base := rapid.Int32Range(0, 12).Draw(t, "base")
-			marks = append(marks, mark{
+			heads = append(heads, batchHead{
 				producer: rapid.Int64Range(1, 2).Draw(t, "producer"), epoch: rapid.Int16Range(0, 1).Draw(t, "epoch"),
 				base: base, last: base + rapid.Int32Range(0, 3).Draw(t, "more"), offset: offset,
 			})
 		}
-		found := checkSequences(t, marks, true)
-		duplicates, late, missing, old := sequenceTwin(marks)
+		found := checkSequences(t, heads, true)
+		duplicates, late, missing, old := sequenceTwin(heads)
 		got := []int64{found.counts[DuplicateBySequence].Records, found.counts[OrderBreak].Records, found.counts[Gap].Records}
 		want := []int64{duplicates, late + old, missing}
 		if !slices.Equal(got, want) {
@@ -139,14 +139,14 @@ func TestSequencesAgreeWithDumbTwin(t *testing.T) {
 	})
 }
 
-func sequenceTwin(marks []mark) (duplicates, late, missing, old int64) {
+func sequenceTwin(heads []batchHead) (duplicates, late, missing, old int64) {
 	type session struct {
 		producer int64
 		epoch    int16
 	}
 	seen := map[session]map[int32]bool{}
 	highest := map[session]int32{}
-	for i, m := range marks {
+	for i, m := range heads {
 		s := session{m.producer, m.epoch}
 		if seen[s] == nil {
 			seen[s] = map[int32]bool{}
@@ -163,7 +163,7 @@ func sequenceTwin(marks []mark) (duplicates, late, missing, old int64) {
 			seen[s][q] = true
 			highest[s] = max(highest[s], q)
 		}
-		if slices.ContainsFunc(marks[:i], func(o mark) bool { return o.producer == m.producer && o.epoch > m.epoch }) {
+		if slices.ContainsFunc(heads[:i], func(o batchHead) bool { return o.producer == m.producer && o.epoch > m.epoch }) {
 			old += m.records()
 		}
 	}

@@ -68,15 +68,15 @@ func TestSpillSaysWhereDiskIsMissing(t *testing.T) {
 // Items are read from disk as they were written.
 func TestItemsOnDisk(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := mark{
+		m := batchHead{
 			rapid.Int64().Draw(t, "producer"), rapid.Int64().Draw(t, "offset"), rapid.Int32().Draw(t, "partition"),
 			rapid.Int32().Draw(t, "base"), rapid.Int32().Draw(t, "last"), rapid.Int16().Draw(t, "epoch"),
 		}
-		marks := newMarkSpill(inDir(""), minMemory)
-		b := make([]byte, marks.size)
-		marks.encode(b, &m)
-		var m2 mark
-		if marks.decode(b, &m2); m2 != m {
+		heads := newHeadSpill(inDir(""), minMemory)
+		b := make([]byte, heads.size)
+		heads.encode(b, &m)
+		var m2 batchHead
+		if heads.decode(b, &m2); m2 != m {
 			t.Fatalf("%+v became %+v", m, m2)
 		}
 		d := digest{

@@ -43,7 +43,7 @@ func TestKeysAreThoseOfEarlierReleases(t *testing.T) {
 		id.Scope = "0123456789abcdef"
 		a := keyOf(t, id, []byte("k"), []byte("v"), "id=1 traceparent=a x-original-url=b")
 		b := keyOf(t, id, []byte("k"), []byte{}, "id=1")
-		got := fmt.Sprintf("[{%x %x %x} {%x %x %x}]", a.Key, a.Mark, a.Sum, b.Key, b.Mark, b.Sum)
+		got := fmt.Sprintf("[{%x %x %x} {%x %x %x}]", a.Key, a.Fingerprint, a.Sum, b.Key, b.Fingerprint, b.Sum)
 		if got != want {
 			t.Errorf("%+v: %s", id, got)
 		}
@@ -67,10 +67,10 @@ func TestEachDeliveryHasAKeyOfItsOwn(t *testing.T) {
 			{"dead-letter-a=bc"}, {"dead-letter-ab=c"},
 		} {
 			first := keyOf(t, id, []byte("k"), []byte("v"), "id=1 "+same[0])
-			if other, ok := seen[first.Mark]; ok || first.Mark != first.Key[0] {
+			if other, ok := seen[first.Fingerprint]; ok || first.Fingerprint != first.Key[0] {
 				t.Errorf("%+v: %q has the key of %q", id, same[0], other)
 			}
-			seen[first.Mark] = same[0]
+			seen[first.Fingerprint] = same[0]
 			for _, headers := range same {
 				if keyOf(t, id, []byte("k"), []byte("v"), headers+" id=1") != first {
 					t.Errorf("%+v: %q and %q have different keys", id, headers, same[0])

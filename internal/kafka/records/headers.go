@@ -79,15 +79,15 @@ type harmless [16]string
 type headerScan struct {
 	id *Identity
 	// Of the last record:
-	value []byte   // of the last header with the name id.Header; nil if there is none
-	marks []header // the headers that mark a new delivery; sorted by name, since some programs keep headers in a map
+	value      []byte   // of the last header with the name id.Header; nil if there is none
+	deliveries []header // the headers that mark a new delivery; sorted by name, since some programs keep headers in a map
 
 	counters bool // a header of some record may look like a retry counter
 	others   harmless
 }
 
 func (s *headerScan) read(r *record) {
-	s.value, s.marks = nil, s.marks[:0]
+	s.value, s.deliveries = nil, s.deliveries[:0]
 	at := uint(0)
 	whole := r.eachHeader(func(h header) {
 		known, text := &s.others[at%uint(len(s.others))], h.text()
@@ -98,8 +98,8 @@ func (s *headerScan) read(r *record) {
 		switch {
 		case *known == text && text != "":
 		case s.id.Deliveries.Has(text) && !s.id.isIDHeader(&h):
-			if len(s.marks) <= maxHeaders {
-				s.marks = append(s.marks, h)
+			if len(s.deliveries) <= maxHeaders {
+				s.deliveries = append(s.deliveries, h)
 			}
 			s.counters = true
 		default:
@@ -110,13 +110,13 @@ func (s *headerScan) read(r *record) {
 	if !whole {
 		s.value = nil
 	}
-	if len(s.marks) > 1 && !s.isOverrun() {
-		slices.SortStableFunc(s.marks, func(a, b header) int { return bytes.Compare(a.name, b.name) })
+	if len(s.deliveries) > 1 && !s.isOverrun() {
+		slices.SortStableFunc(s.deliveries, func(a, b header) int { return bytes.Compare(a.name, b.name) })
 	}
 }
 
-// isOverrun reports whether the last record has too many marks to get an id.
-func (s *headerScan) isOverrun() bool { return len(s.marks) > maxHeaders }
+// isOverrun reports whether the last record has too many delivery headers to get an id.
+func (s *headerScan) isOverrun() bool { return len(s.deliveries) > maxHeaders }
 
 // isIDHeader reports whether h is a header that holds the id, or a part of it.
 func (id *Identity) isIDHeader(h *header) bool {

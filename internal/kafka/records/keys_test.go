@@ -86,7 +86,7 @@ func TestKeysBySequence(t *testing.T) {
 		t.Error("a record has another key in another batch")
 	}
 	for _, other := range [][]keys.Record{keysAs(8, 0, 0), keysAs(7, 1, 0), keysAs(-1, -1, -1)} {
-		if other[0].Key == one[1].Key || other[0].Mark != one[1].Mark {
+		if other[0].Key == one[1].Key || other[0].Fingerprint != one[1].Fingerprint {
 			t.Errorf("%v and %v", other[0], one[1])
 		}
 	}

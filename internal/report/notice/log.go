@@ -17,25 +17,25 @@ const (
 
 var logLevels = [...]zapcore.Level{AsWarning: zap.WarnLevel, AsError: zap.ErrorLevel, AsInfo: zap.InfoLevel}
 
-// Mark tells the status page, which reads the log, what a line is about. It travels in a field that is not printed.
-type Mark struct {
+// Tag tells the status page, which reads the log, what a line is about. It travels in a field that is not printed.
+type Tag struct {
 	Kind    *Kind
 	IsShown bool // the line's writer has put it on the page itself
 	IsEnd   bool // the line says that the cause is gone
 }
 
-func (m Mark) field() zap.Field {
-	return zap.Field{Key: "notice", Type: zapcore.SkipType, Interface: m}
+func (tag Tag) field() zap.Field {
+	return zap.Field{Key: "notice", Type: zapcore.SkipType, Interface: tag}
 }
 
-// MarkOf returns the mark among a line's fields.
-func MarkOf(fields []zap.Field) (m Mark, found bool) {
+// TagOf returns the tag among a line's fields.
+func TagOf(fields []zap.Field) (tag Tag, found bool) {
 	for _, f := range fields {
-		if m, found = f.Interface.(Mark); found {
+		if tag, found = f.Interface.(Tag); found {
 			break
 		}
 	}
-	return m, found
+	return tag, found
 }
 
 // Log gives the warning. The page tells its subjects apart by the fields client, client_id, topic and setting.
@@ -43,16 +43,16 @@ func (k *Kind) Log(log *zap.Logger, fields ...zap.Field) { k.LogWith(log, "", fi
 
 // LogWith is Log for a text with a variable part.
 func (k *Kind) LogWith(log *zap.Logger, value string, fields ...zap.Field) {
-	log.Log(logLevels[k.Logged], k.With(value), append(fields, Mark{Kind: k}.field())...)
+	log.Log(logLevels[k.Logged], k.With(value), append(fields, Tag{Kind: k}.field())...)
 }
 
 // LogShown is LogWith for a caller that has put the notice on the page itself.
 func (k *Kind) LogShown(log *zap.Logger, value string, fields ...zap.Field) {
-	log.Log(logLevels[k.Logged], k.With(value), append(fields, Mark{Kind: k, IsShown: true}.field())...)
+	log.Log(logLevels[k.Logged], k.With(value), append(fields, Tag{Kind: k, IsShown: true}.field())...)
 }
 
 // Ended returns the field for a line that ends the warning about the same subject.
-func (k *Kind) Ended() zap.Field { return Mark{Kind: k, IsEnd: true}.field() }
+func (k *Kind) Ended() zap.Field { return Tag{Kind: k, IsEnd: true}.field() }
 
 // Error is an error that has its own kind of warning.
 type Error struct {

@@ -34,7 +34,7 @@ func openRuled(t *testing.T, dir string, room int, hours int64) *noted {
 }
 
 func exactRecord(n uint64) keys.Record {
-	r := keys.Record{Key: keys.Key{n * 0x9e3779b97f4a7c15, n}, Mark: n}
+	r := keys.Record{Key: keys.Key{n * 0x9e3779b97f4a7c15, n}, Fingerprint: n}
 	r.Sum, r.LongSum = keys.Exact(r.Key[0])
 	return r
 }

@@ -35,7 +35,7 @@ func openKeys(t *testing.T, dir string, room int) *noted {
 func (n *noted) claim(values ...uint64) (keys.Verdict, []keys.Record) {
 	var batch []keys.Record
 	for _, v := range values {
-		batch = append(batch, keys.Record{Key: keys.Key{v * 0x9e3779b97f4a7c15, v}, Mark: v})
+		batch = append(batch, keys.Record{Key: keys.Key{v * 0x9e3779b97f4a7c15, v}, Fingerprint: v})
 	}
 	n.slots++
 	v := n.table.Submit(batch, keys.Slot{Partition: 3, ProducerID: n.slots, Epoch: 1, First: 5, From: 7})

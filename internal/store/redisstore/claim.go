@@ -144,13 +144,13 @@ func newFirstMarks(records []keys.Record) firstMarks {
 
 // add adds record i, and returns the index of the first record with the same Mark.
 func (f firstMarks) add(i int) int {
-	mark := f.records[i].Mark
-	for at := mark * 0x9e3779b97f4a7c15 >> 32; ; at++ {
+	fingerprint := f.records[i].Fingerprint
+	for at := fingerprint * 0x9e3779b97f4a7c15 >> 32; ; at++ {
 		cell := &f.cells[at&uint64(len(f.cells)-1)]
 		if *cell == 0 {
 			*cell = int32(i + 1)
 		}
-		if f.records[*cell-1].Mark == mark {
+		if f.records[*cell-1].Fingerprint == fingerprint {
 			return int(*cell - 1)
 		}
 	}

@@ -22,7 +22,7 @@ func TestRecordsThatLookTheSameAreClaimedTogether(t *testing.T) {
 	s := open(t, nil, redis.Start(t).Addr)
 	s.claim(t, 1, "e")
 	b := batch(2, "abe")
-	b.Records[2].Mark = b.Records[0].Mark
+	b.Records[2].Fingerprint = b.Records[0].Fingerprint
 	if err := s.Claim(t.Context(), []*Batch{b}); err != nil {
 		t.Fatal(err)
 	}

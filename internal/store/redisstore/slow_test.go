@@ -110,7 +110,7 @@ func many(producer int64, count int) *Batch {
 	b := batch(producer, "")
 	b.Slot.Partition, b.NeedsAnswer = int32(producer), true
 	for i := range uint64(count) {
-		b.Records = append(b.Records, keys.Record{Key: keys.Key{uint64(producer)<<32 | i, 2}, Mark: i})
+		b.Records = append(b.Records, keys.Record{Key: keys.Key{uint64(producer)<<32 | i, 2}, Fingerprint: i})
 	}
 	return b
 }

@@ -62,7 +62,7 @@ var topic = [16]byte{7}
 func batch(producer int64, letters string) *Batch {
 	b := &Batch{Slot: keys.Slot{Topic: topic, ProducerID: producer, Partition: 3, Epoch: 1, First: 9, From: 1 << 40}, At: time.Now().UnixMilli()}
 	for _, c := range letters {
-		b.Records = append(b.Records, keys.Record{Key: keys.Key{uint64(c), 1}, Mark: uint64(c), Sum: uint16(c)})
+		b.Records = append(b.Records, keys.Record{Key: keys.Key{uint64(c), 1}, Fingerprint: uint64(c), Sum: uint16(c)})
 	}
 	return b
 }
@@ -363,7 +363,7 @@ func TestNewsOfALargeBatch(t *testing.T) {
 	t.Parallel()
 	b := batch(1, "")
 	for i := range uint64(2*maxCommands + 1) {
-		b.Records, b.Held = append(b.Records, keys.Record{Key: keys.Key{i, 1}, Mark: i}), append(b.Held, keys.Held{Slot: b.Slot})
+		b.Records, b.Held = append(b.Records, keys.Record{Key: keys.Key{i, 1}, Fingerprint: i}), append(b.Held, keys.Held{Slot: b.Slot})
 	}
 	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
 	v := table.Submit(b.Records, b.Slot)
@@ -458,7 +458,7 @@ func BenchmarkClaim(b *testing.B) {
 				one := &Batch{Records: make([]keys.Record, size), Slot: keys.Slot{Topic: topic, ProducerID: 1}, At: time.Now().UnixMilli()}
 				for i := range one.Records {
 					digest := random.Uint64()
-					one.Records[i] = keys.Record{Key: keys.Key{digest, 1}, Mark: digest}
+					one.Records[i] = keys.Record{Key: keys.Key{digest, 1}, Fingerprint: digest}
 				}
 				if err := s.Claim(b.Context(), []*Batch{one}); err != nil {
 					b.Fatal(err)

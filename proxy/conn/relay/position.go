@@ -11,29 +11,29 @@ import (
 // position says how far the request goroutine has come in the client's bytes. Any goroutine may use it.
 type position struct {
 	routed atomic.Int64 // where the current request begins
-	// With TLS, the kernel holds more bytes than the requests have. So a mark has also passed once the connection is idle.
-	isMarked atomic.Bool
-	idles    atomic.Uint64
-	ended    chan struct{}
+	// With TLS, the kernel holds more bytes than the requests have. So a cutoff has also passed once the connection is idle.
+	hasCutoff atomic.Bool
+	idles     atomic.Uint64
+	ended     chan struct{}
 }
 
 // notePosition is called before each request.
 func (r *requestReader) notePosition() {
 	at := &r.s.position
 	at.routed.Store(r.in.Consumed())
-	if at.isMarked.Load() && !r.in.HasMore() {
-		at.isMarked.Store(false)
+	if at.hasCutoff.Load() && !r.in.HasMore() {
+		at.hasCutoff.Store(false)
 		at.idles.Add(1)
 	}
 }
 
-func (c conn) Mark() step.Mark {
+func (c conn) Cutoff() step.Cutoff {
 	at, in := &c.s.position, c.s.reader.in
 	if _, isEncrypted := c.s.socket.(peer.Handshaker); isEncrypted {
-		at.isMarked.Store(true)
+		at.hasCutoff.Store(true)
 	}
 	for {
-		m := step.Mark{Bytes: in.Received(), Idles: at.idles.Load()}
+		m := step.Cutoff{Bytes: in.Received(), Idles: at.idles.Load()}
 		unread := c.s.unread()
 		if m.Bytes == in.Received() {
 			m.Bytes += int64(unread)
@@ -42,11 +42,11 @@ func (c conn) Mark() step.Mark {
 	}
 }
 
-func (c conn) HasPassed(m step.Mark) bool {
+func (c conn) HasPassed(m step.Cutoff) bool {
 	return c.s.position.routed.Load() >= m.Bytes || c.s.position.idles.Load() != m.Idles
 }
 
-// end is called when the request goroutine has read its last request. All marks have passed then.
+// end is called when the request goroutine has read its last request. All cutoffs have passed then.
 func (at *position) end() {
 	at.routed.Store(math.MaxInt64)
 	close(at.ended)

@@ -17,7 +17,7 @@ func (j *job) writeDated(to *writer.Job, batch []byte, slot core.Stamp) (sent []
 	if dated := j.dated(batch); dated != nil {
 		// A date takes a few bytes in each record, and maybe another codec. That must not cost a batch which is taken without it.
 		r := to.Write(dated, slot)
-		if code := r.Response.ErrorCode; r.Together || code != wire.MessageTooLarge && code != wire.UnsupportedCompressionType {
+		if code := r.Response.ErrorCode; r.AllFailed || code != wire.MessageTooLarge && code != wire.UnsupportedCompressionType {
 			return dated, r
 		}
 	}

@@ -25,7 +25,7 @@ func (j *job) noteAcknowledged(offset int64) error {
 	slot, written := j.kb.Verdict.Claim.Slot, j.kb.Written()
 	found := make([]originals.Original, len(written))
 	for i, r := range written {
-		found[i] = originals.Original{Mark: r.Mark, Place: r.At(slot.Partition, endOf(offset, i))}
+		found[i] = originals.Original{Fingerprint: r.Fingerprint, Place: r.At(slot.Partition, endOf(offset, i))}
 	}
 	if err := j.findOriginals(found); err != nil {
 		return err

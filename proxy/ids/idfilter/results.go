@@ -274,12 +274,12 @@ func (j *job) failureFor(err error) *wire.PartitionResponse {
 	case j.usesAcks0() && m.Cause != produceerr.NotLeader:
 		j.writeUnchecked(err == errRefused && m.Cause == produceerr.LostReplicas && j.isLastTurn())
 		return nil
-	case err == errRefused && m.BelongsToBatch() && !j.last.Together:
+	case err == errRefused && m.BelongsToBatch() && !j.last.AllFailed:
 		j.refuseFinally(a)
 		return nil
 	}
 	for _, part := range j.w.Parts {
-		part.Lost, part.IsOwnError = j.last.Lost || j.last.Together, err != errRefused
+		part.Lost, part.IsOwnError = j.last.Lost || j.last.AllFailed, err != errRefused
 	}
 	return &a
 }

@@ -28,7 +28,7 @@ func (rep *reporter) noticeSequenceLag(kb *idtable.Batch) {
 		return
 	}
 	rep.noticeRule(kb.Topic, notice.ProducerNeedsRule)
-	if slices.ContainsFunc(v.Write, func(i int) bool { return kb.Records[i].Mark != kb.Records[i].Key[0] }) {
+	if slices.ContainsFunc(v.Write, func(i int) bool { return kb.Records[i].Fingerprint != kb.Records[i].Key[0] }) {
 		rep.noticeRule(kb.Topic, notice.SequencesLag)
 	}
 	if kb.Rule.EndsOnTime() && time.Since(time.UnixMilli(kb.OldestTimestamp)) > rep.cfg.Keys.WindowOf(kb.Rule) { // see lastBatches

@@ -158,7 +158,7 @@ func (kb *Batch) BatchForSlot(k *Keys, raw []byte) (batch []byte, isJoined bool,
 // FirstToWrite is ToWrite for only the first record, and those that look the same; see keys.Shared.
 func (kb *Batch) FirstToWrite(raw []byte) ([]byte, error) {
 	write := kb.Verdict.Write
-	differs := func(i int) bool { return kb.Records[i].Mark != kb.Records[write[0]].Mark }
+	differs := func(i int) bool { return kb.Records[i].Fingerprint != kb.Records[write[0]].Fingerprint }
 	return subset(raw, slices.DeleteFunc(slices.Clone(write), differs))
 }
 

@@ -25,9 +25,9 @@ func (k *Keys) MissingOriginals(kb *Batch) []originals.Original {
 // redigest gives the table the originals that were found, and returns those that nobody has looked for. The lock is held.
 func (kb *Batch) redigest() (missing []originals.Original) {
 	kb.Table.Redigest(kb.Records, func(r *keys.Record, entry keys.Place) (uint16, keys.LongSum, bool) {
-		o, wasSought := kb.originals[storedCopy{r.Mark, entry.Partition, entry.Offset}]
+		o, wasSought := kb.originals[storedCopy{r.Fingerprint, entry.Partition, entry.Offset}]
 		if !wasSought {
-			missing = append(missing, originals.Original{Mark: r.Mark, Place: entry})
+			missing = append(missing, originals.Original{Fingerprint: r.Fingerprint, Place: entry})
 		}
 		return o.Sum, o.LongSum, o.IsFound
 	})
@@ -40,7 +40,7 @@ func (kb *Batch) NoteOriginals(missing, results []originals.Original) {
 		kb.originals = make(map[storedCopy]originals.Original, len(missing))
 	}
 	for n, o := range missing {
-		kb.originals[storedCopy{o.Mark, o.Partition, o.Offset}] = results[n]
+		kb.originals[storedCopy{o.Fingerprint, o.Partition, o.Offset}] = results[n]
 	}
 }
 

@@ -55,10 +55,10 @@ func (k *Keys) NoteSlotTaken(kb *Batch) {
 	kb.Table.Taken(kb.Verdict.Claim)
 }
 
-// NoteSlotMarks records which records the slot holds, by their marks. With no marks, it frees the slot's ids.
-func (k *Keys) NoteSlotMarks(kb *Batch, marks []uint64, offset int64) {
-	kb.noteEnd(offset, len(marks))
-	k.settle(kb, false, func() { kb.Table.Found(kb.Verdict.Claim, marks, offset) })
+// NoteSlotFingerprints records which records the slot holds, by their fingerprints. With no fingerprints, it frees the slot's ids.
+func (k *Keys) NoteSlotFingerprints(kb *Batch, fingerprints []uint64, offset int64) {
+	kb.noteEnd(offset, len(fingerprints))
+	k.settle(kb, false, func() { kb.Table.Found(kb.Verdict.Claim, fingerprints, offset) })
 }
 
 // NoteSlotRecords records which records were read from the slot.

@@ -171,7 +171,7 @@ func (s *sharedStore) changeWriters(ctx context.Context, kb *Batch, slot keys.Sl
 // Abandon ends the whole claim, since the batch's table knows only the batch's own ids.
 func (s *sharedStore) Abandon(kb *Batch) int {
 	kb.noteUnresolvedSlot()
-	s.k.NoteSlotMarks(kb, nil, unknownOffset)
+	s.k.NoteSlotFingerprints(kb, nil, unknownOffset)
 	return len(kb.Verdict.Claim.Records())
 }
 

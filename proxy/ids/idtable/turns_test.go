@@ -18,7 +18,7 @@ func TestTombstoneFollowsTheValueThatItHasOvertaken(t *testing.T) {
 	const row, tombstone, value = 7, 1, 2
 	first, second := keys.Slot{ProducerID: 1}, keys.Slot{ProducerID: 2}
 	kb := &Batch{}
-	kb.Records = []keys.Record{{Key: keys.Key{1}, Mark: tombstone}, {Key: keys.Key{2}, Mark: value}, {Key: keys.Key{3}, Mark: tombstone}}
+	kb.Records = []keys.Record{{Key: keys.Key{1}, Fingerprint: tombstone}, {Key: keys.Key{2}, Fingerprint: value}, {Key: keys.Key{3}, Fingerprint: tombstone}}
 	rows := []keys.Row{{Key: row, Deletes: true}, {Key: row}, {Key: row, Deletes: true}}
 	kb.NewSlot = keys.Slot{ProducerID: 3}
 	kb.Table, _ = keys.Shared(kb.Records, []keys.Held{{Slot: first}, {Slot: second}, {Slot: first}}, kb.NewSlot)
@@ -36,7 +36,7 @@ func TestTombstoneFollowsTheValueThatItHasOvertaken(t *testing.T) {
 		}
 		offset := len(log)
 		for _, i := range kb.Verdict.Write {
-			log = append(log, kb.Records[i].Mark)
+			log = append(log, kb.Records[i].Fingerprint)
 		}
 		kb.Table.Found(kb.Verdict.Claim, log[offset:], int64(offset))
 		store.NextTurn(kb, false)

@@ -98,7 +98,7 @@ func (l *Login) close(ctx context.Context, kb *idtable.Batch) (closed bool, err 
 	}
 	closed, err = l.store.CloseSlot(ctx, kb)
 	if closed && err == nil {
-		l.keys.NoteSlotMarks(kb, nil, step.UnknownOffset)
+		l.keys.NoteSlotFingerprints(kb, nil, step.UnknownOffset)
 		kb.SlotUnreadable = true
 	}
 	return closed, err

@@ -54,7 +54,7 @@ type Broker struct {
 	justConfirmed  []string                  // the topics that are confirmed for the current request
 	once           map[string]kafkalog.Await // see Once; by the request's bytes
 	hasAsked       bool                      // one of these two may be set
-	askedAt        step.Mark                 // see NextRequest
+	askedAt        step.Cutoff               // see NextRequest
 	ahead          func() error              // waits for the response to AskAhead; nil if there is none
 	leased         kafkalog.Await            // the same for LeaseAhead
 	loginConfirmed bool

@@ -87,7 +87,7 @@ func (b *Broker) NextRequest() {
 // noteAsking is called before a question whose response is kept.
 func (b *Broker) noteAsking() {
 	if !b.hasAsked && b.via == nil {
-		b.askedAt, b.hasAsked = b.conn.Mark(), true
+		b.askedAt, b.hasAsked = b.conn.Cutoff(), true
 	}
 }
 

@@ -24,10 +24,10 @@ type Conn interface {
 	// Kill ends the connection.
 	Kill()
 
-	// Mark returns a mark for the requests that have arrived by now.
-	Mark() Mark
-	// HasPassed reports whether all requests of a mark are decided on.
-	HasPassed(Mark) bool
+	// Cutoff returns the end of the requests that have arrived by now.
+	Cutoff() Cutoff
+	// HasPassed reports whether all requests before a cutoff are decided on.
+	HasPassed(Cutoff) bool
 	// Respond sets the response to a request in the queue, and buffers the responses that are next in line. Afterwards
 	// the request may be gone.
 	Respond(p *Request, response []byte)
@@ -50,12 +50,12 @@ type Conn interface {
 	RoundTrip(kmsg.Request) (await func() ([]byte, error))
 	// Reads counts the reads from the client. Requests that have come together see the same number.
 	Reads() uint64
-	// Consumed returns where the current request ends in the client's bytes; see Mark.
+	// Consumed returns where the current request ends in the client's bytes; see Cutoff.
 	Consumed() int64
 }
 
-// Mark is a point in a client's requests. The zero value has passed.
-type Mark struct {
+// Cutoff is a point in a client's requests. The zero value has passed.
+type Cutoff struct {
 	Bytes int64
 	Idles uint64 // how often the connection had been found idle
 }

@@ -273,7 +273,7 @@ func (s *Step) noteHeld(at stamp.Place) {
 // finished records the result for a part of a chain.
 func (s *Step) finished(at stamp.Place, d doubt, since time.Time, part *writer.Part) {
 	defer s.cfg.Receipts.EndFinish(at)
-	if part.Together {
+	if part.AllFailed {
 		d.isAtRest = d.isAtRest && isAtRest(part)
 		d.isReserved = false // it may have been sent by now
 		s.keepDoubt(at, d, part, since)

@@ -73,7 +73,7 @@ func (s *Step) mayShare(p *step.Request, other *step.Client) bool {
 			return true
 		}
 	}
-	return !s.isOtherBroker(other.Endpoint) && named < other.Conn.Mark().Bytes
+	return !s.isOtherBroker(other.Endpoint) && named < other.Conn.Cutoff().Bytes
 }
 
 // isOvertaken reports whether p must be dropped, since a newer connection has written to one of its partitions without

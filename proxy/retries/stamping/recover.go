@@ -75,7 +75,7 @@ func sendLeft(ctx context.Context, cfg *Config, set *writer.Set, at stamp.Place,
 			if part.Outcome == core.Stored {
 				cfg.Stats.Rescued.Add(1)
 			}
-			if !part.Together && ctx.Err() == nil {
+			if !part.AllFailed && ctx.Err() == nil {
 				recordFinished(cfg.Receipts, left.Copy, part)
 			}
 		}))

@@ -114,7 +114,7 @@ func (s *Step) settleFailed(part *writer.Part) {
 	p, i := part.Request, part.Index
 	b, st := &p.Batches[i], &p.Stamps[i]
 	s.conn.Lock()
-	if st.Claims != nil && !part.Together {
+	if st.Claims != nil && !part.AllFailed {
 		b.Response = b.Response.Renumbered(step.IndexesOf(st.Claims, false))
 	}
 	switch {
@@ -131,15 +131,15 @@ func (s *Step) settleFailed(part *writer.Part) {
 	open := st.Copy
 	s.conn.Unlock()
 	s.ReadMissed(missed)
-	if part.Together && part.Outcome == core.InDoubt && open != nil {
+	if part.AllFailed && part.Outcome == core.InDoubt && open != nil {
 		s.keepDoubt(st.Place, doubtOf(part, open), part, time.Now())
 	}
-	if part.Together && part.Attempt != nil && open != nil { // otherwise the writer has gone on
+	if part.AllFailed && part.Attempt != nil && open != nil { // otherwise the writer has gone on
 		st.Location.IsClaimed = part.IsClaimed
 		s.cfg.Receipts.SetLocation(open, st.Location)
 		s.cfg.Receipts.KeepAttempt(open, part.Attempt)
 	}
-	if part.Origin != core.Filtered || part.Together { // the filter's own errors are about the client's sequence numbers
+	if part.Origin != core.Filtered || part.AllFailed { // the filter's own errors are about the client's sequence numbers
 		b.Response = s.forClient(b.Response, part.To)
 	}
 }

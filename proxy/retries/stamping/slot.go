@@ -61,7 +61,7 @@ func (s *Step) resend(p *step.Request, r *retry, c *stamp.Copy, attempt []byte) 
 		Acks: -1, TimeoutMillis: step.RaisedTimeout,
 		Done: func(part *writer.Part) {
 			result = part.Result
-			if part.Together { // a retry on another connection waits only until this part is done
+			if part.AllFailed { // a retry on another connection waits only until this part is done
 				s.cfg.Receipts.KeepAttempt(c, attempt)
 			}
 		},
@@ -72,7 +72,7 @@ func (s *Step) resend(p *step.Request, r *retry, c *stamp.Copy, attempt []byte) 
 	if err := s.set.AwaitAnswers(w); err != nil {
 		return err
 	}
-	if result.Together {
+	if result.AllFailed {
 		p.Batches[r.index].RespondLocally(s.forClient(result.Response, w.Target))
 	}
 	return nil

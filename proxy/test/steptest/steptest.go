@@ -117,8 +117,8 @@ func (c *Conn) Flush()                         {}
 func (c *Conn) HasMore() bool                  { return false }
 func (c *Conn) Consumed() int64                { return 0 }
 func (c *Conn) Reads() uint64                  { return 0 }
-func (c *Conn) Mark() step.Mark                { return step.Mark{} }
-func (c *Conn) HasPassed(step.Mark) bool       { return true }
+func (c *Conn) Cutoff() step.Cutoff            { return step.Cutoff{} }
+func (c *Conn) HasPassed(step.Cutoff) bool     { return true }
 func (c *Conn) Respond(*step.Request, []byte)  {}
 func (c *Conn) StopReading()                   { c.Stopped = true }
 

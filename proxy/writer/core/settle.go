@@ -34,15 +34,15 @@ const (
 
 // Answer is the outcome of a part.
 type Answer[T, R any] struct {
-	Part     T
-	Outcome  Outcome
-	Response Response[R] // to the part's batch, or to an earlier one if Together is set
-	Before   int32       // how many records of that batch come before the part
-	Joined   bool        // the batch had other parts
-	Resent   bool        // the batch was sent more than once
-	Lowered  bool        // it is stored, but maybe only at the leader
-	Together bool        // all parts have failed with this error
-	Filtered bool        // the outcome is the filter's, and there is no Response
+	Part      T
+	Outcome   Outcome
+	Response  Response[R] // to the part's batch, or to an earlier one if AllFailed is set
+	Before    int32       // how many records of that batch come before the part
+	Joined    bool        // the batch had other parts
+	Resent    bool        // the batch was sent more than once
+	Lowered   bool        // it is stored, but maybe only at the leader
+	AllFailed bool        // all parts have failed with this error
+	Filtered  bool        // the outcome is the filter's, and there is no Response
 	// Lasts is set for the filter's batch, if smaller ones would get the same error.
 	Lasts bool
 	// StampRefusal is set if the part is stored without its stamp. It is the error that it has got with the stamp.
@@ -318,7 +318,7 @@ func (w *Writer[T, R]) failParts(parts []Part[T], o Outcome, r Response[R]) {
 		if p.Origin == Inherited {
 			outcome = InDoubt
 		}
-		w.answers = append(w.answers, Answer[T, R]{Part: p.Part, Outcome: outcome, Response: r, Together: true})
+		w.answers = append(w.answers, Answer[T, R]{Part: p.Part, Outcome: outcome, Response: r, AllFailed: true})
 	}
 	w.parts.drop(len(parts))
 }

@@ -46,15 +46,15 @@ func (r *logReader) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapco
 
 func (r *logReader) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	line := logLine{message: e.Message, at: e.Time, fields: slices.Concat(r.fields, fields)}
-	switch mark, isMarked := notice.MarkOf(fields); {
-	case !isMarked:
+	switch tag, hasTag := notice.TagOf(fields); {
+	case !hasTag:
 		if e.Level >= zapcore.WarnLevel {
 			r.page.showLogged(notice.Undeclared, &line)
 		}
-	case mark.IsEnd:
-		r.page.endLogged(mark.Kind, &line)
-	case !mark.IsShown && mark.Kind.Level != notice.LogOnly:
-		r.page.showLogged(mark.Kind, &line)
+	case tag.IsEnd:
+		r.page.endLogged(tag.Kind, &line)
+	case !tag.IsShown && tag.Kind.Level != notice.LogOnly:
+		r.page.showLogged(tag.Kind, &line)
 	}
 	return nil
 }
