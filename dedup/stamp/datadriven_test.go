@@ -23,10 +23,11 @@ func TestRules(t *testing.T) {
 
 // dialogue plays the caller of a table, as the text says.
 type dialogue struct {
-	table *Table
-	said  []*said
-	out   strings.Builder
-	topic string // its policy, if the dialogue is about that
+	table  *Table
+	firsts Firsts
+	said   []*said
+	out    strings.Builder
+	topic  string // its policy, if the dialogue is about that
 }
 
 // said is a batch of the dialogue: #1, #2 and so on.
@@ -61,6 +62,21 @@ func parse(word string) Record {
 		r.Time, _ = strconv.ParseInt(at, 10, 64)
 	}
 	return r
+}
+
+func (d *dialogue) runFirsts(command string, place Place, link Link, words []string) string {
+	var records []Record
+	for _, w := range words {
+		records = append(records, parse(w))
+	}
+	switch {
+	case command == "first":
+		d.firsts.Add(place, link, records)
+		return "ok\n"
+	case d.firsts.TakeRetryOf(place, link, records):
+		return "drop\n"
+	}
+	return "new\n"
 }
 
 func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
@@ -98,9 +114,8 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		d.table.Replace(place, records)
 		return "ok\n"
 	}
-	if td.Cmd == "behind" { // the first record arrives behind the second, over an older connection; the third word is the time
-		now, _ := strconv.ParseInt(words[2], 10, 64)
-		return map[bool]string{true: "late attempt\n", false: "new\n"}[IsLateAttempt(parse(words[0]), parse(words[1]), now)]
+	if td.Cmd == "first" || td.Cmd == "behind" { // see testdata/tunnel.txt
+		return d.runFirsts(td.Cmd, place, link, words)
 	}
 	if td.Cmd == "topic" { // from now on, the topic may be compacted
 		d.topic = words[0]

@@ -17,16 +17,6 @@ const ShortestTimeout = 500e6
 // not. But a precise clock hits a whole second, too. So it is enough that the copy or its connection's earlier batches show one.
 func IsPreciseTime(time int64) bool { return time > 0 && time%1000 != 0 }
 
-// MayBeLate reports whether a record is so old that its client may have given up on it. Both times are in milliseconds.
-func MayBeLate(time, now int64) bool { return time > 0 && time+ShortestTimeout/1e6 <= now }
-
-// IsLateAttempt reports whether r is the first attempt of a record that has arrived before it, over a newer connection. Two programs
-// can make equal records in the same millisecond, but those arrive at once. A new timestamp must be later by a timeout.
-func IsLateAttempt(r, retry Record, now int64) bool {
-	isRetry := retry.Time == r.Time || MayBeLate(r.Time, retry.Time)
-	return r.Sum == retry.Sum && IsPreciseTime(r.Time) && MayBeLate(r.Time, now) && isRetry
-}
-
 func (c Claim) hasPreciseTime() bool { return c.Copy.hasPreciseTimes && c.record().Time > 0 }
 
 // isProvenBy reports whether the timestamp of an equal record shows that it is the retry of c's record.

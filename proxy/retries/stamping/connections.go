@@ -36,7 +36,9 @@ type otherBroker struct {
 func (s *Step) checkNotOvertaken(p *step.Request) (others []otherBroker, err error) {
 	if !s.hasWritten && s.cfg.Writers.HasSeveral(s.identity) {
 		s.cfg.Ends.Look() // a closed connection may not have got as far as to name its partitions
-		s.beginFirsts(p)
+		if s.cfg.Writers.HasSeveralTo(s.identity, s.client.Endpoint) {
+			s.lateness.room = firstBytes
+		}
 	}
 	s.hasWritten = true
 	before := s.identity.Joined()
@@ -54,9 +56,7 @@ func (s *Step) checkNotOvertaken(p *step.Request) (others []otherBroker, err err
 		others = s.formerBrokers(p, check.joined != before)
 	}
 	if !p.Acks0 {
-		s.checkLate(p)
 		s.awaitClosed(p)
-		s.noteFirsts(p) // only now, so that it has no bearing on the connections that were waited for
 	}
 	if s.isOvertaken(p) {
 		return nil, ErrOvertaken

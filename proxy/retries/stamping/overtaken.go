@@ -23,7 +23,7 @@ var ErrOvertaken = errors.New("the client has come back on another connection")
 // goroutine may call it.
 func (s *Step) NoteClosed(isDirect bool) {
 	// A network can delay the requests and the close, until a newer connection has brought their retries. On loopback, a
-	// connection that has written while this one was open belongs to another program, unless late.go finds a retry.
+	// connection that has written while this one was open belongs to another program; late.go has the exception.
 	if !isDirect && s.cfg.Writers.IsFollowed(s.client.Digest(), s.client.Link) {
 		s.client.IsPassed.Store(true)
 	}

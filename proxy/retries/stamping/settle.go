@@ -74,7 +74,6 @@ func (s *Step) Settle(part *writer.Part) {
 	p, i := part.Request, part.Index
 	b, st := &p.Batches[i], &p.Stamps[i]
 	b.HasLocalResponse, b.Response = true, part.Response
-	s.noteActive()
 	if part.Outcome != core.Stored {
 		s.settleFailed(part)
 		return

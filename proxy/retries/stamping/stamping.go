@@ -78,8 +78,7 @@ type Step struct {
 
 	hasTimedOut atomic.Bool // see checkLeftEarly
 
-	firsts     firstBatches
-	quietSince atomic.Int64 // see noteActive
+	lateness lateness
 
 	deciding *step.Request // the request that has claimed receipts, and is not queued yet; guarded by conn's lock
 
@@ -142,6 +141,10 @@ func (s *Step) LeaveOutRetries(p *step.Request) error {
 	others, err := s.checkNotOvertaken(p)
 	if err != nil {
 		return err
+	}
+	if !p.Acks0 {
+		s.dropLate(p)
+		s.noteFirsts(p)
 	}
 	mayHaveRetries := s.mayHaveRetries(p)
 	if len(others) == 0 && !mayHaveRetries && s.cfg.Doubts.IsEmpty() {
@@ -212,7 +215,6 @@ func (s *Step) Take(p *step.Request) error {
 		}
 		p.Batches[i].Disposition = step.Stamped
 	}
-	s.noteActive()
 	if s.isOvertaken(p) { // that may have taken a while
 		return ErrOvertaken
 	}
