@@ -6,7 +6,7 @@ import "slices"
 // is stored. The first attempt must then be dropped, and that needs the same proof as a receipt of a client that has left early:
 // equal timestamps. A later timestamp proves nothing, since another program may have sent the same message.
 
-// maxFirsts limits Firsts to about 4 MiB.
+// maxFirsts limits Firsts to about 5 MiB.
 const maxFirsts = 32_768
 
 // Firsts holds the first records of new connections, which may be such retries. The zero value is empty.
@@ -17,24 +17,57 @@ type placedRecord struct {
 	Record
 }
 
-// arrivals says how often the newest connection that has brought a record has done so.
+// arrivals counts a record on the newest connection that has brought it.
 type arrivals struct {
 	link  Link
-	count int
+	count int32
+	// taken is for how many records of the connection takenBy they have stood. A client can try on several connections.
+	taken   int32
+	takenBy Link
 }
 
-// Add records that a connection has brought some records. If Firsts is full, it begins anew.
+// leftFor returns how many of the arrivals can still be retries of a connection's records.
+func (a arrivals) leftFor(link Link) int32 {
+	switch {
+	case a.link <= link:
+		return 0
+	case a.takenBy == link:
+		return a.count - a.taken
+	}
+	return a.count
+}
+
+// Add records that a connection has brought some records.
 func (f *Firsts) Add(at Place, link Link, batch []Record) {
-	batch = batch[:min(len(batch), maxFirsts)]
-	if f.all == nil || len(f.all)+len(batch) > maxFirsts {
+	if f.all == nil {
 		f.all = make(map[placedRecord]arrivals)
 	}
-	for _, r := range batch {
-		switch key := (placedRecord{at, r}); {
-		case f.all[key].link < link:
-			f.all[key] = arrivals{link, 1}
-		case f.all[key].link == link:
-			f.all[key] = arrivals{link, f.all[key].count + 1}
+	if len(f.all) >= maxFirsts {
+		f.makeRoom()
+	}
+	for _, r := range batch[:min(len(batch), maxFirsts/2)] {
+		key := placedRecord{at, r}
+		a := f.all[key]
+		if a.link < link {
+			a = arrivals{link: link}
+		}
+		if a.link == link {
+			a.count++
+		}
+		f.all[key] = a
+	}
+}
+
+// makeRoom forgets at least half of the records, those of the largest places. So a busy client does not crowd out the others.
+func (f *Firsts) makeRoom() {
+	sizes := make(map[Place]int)
+	for key := range f.all {
+		sizes[key.Place]++
+	}
+	large := len(f.all) / len(sizes) / 2
+	for key := range f.all {
+		if sizes[key.Place] > large {
+			delete(f.all, key)
 		}
 	}
 }
@@ -43,28 +76,24 @@ func (f *Firsts) Add(at Place, link Link, batch []Record) {
 // programs can make equal records in the same millisecond, but those arrive at once.
 func MayBeLate(time, now int64) bool { return time > 0 && time+ShortestTimeout/1e6 <= now }
 
-// HasRetryOf reports whether newer connections have brought each record of a batch. One record that is missing shows that
-// the batch belongs to another program, which may never send it again.
-func (f *Firsts) HasRetryOf(at Place, link Link, batch []Record) bool {
-	needed := make(map[Record]int)
+// TakeRetryOf reports whether newer connections have brought each record of a batch. One that is missing shows that the batch
+// belongs to another program, which may never send it again. Each arrival stands for only one record of the batch's connection.
+func (f *Firsts) TakeRetryOf(at Place, link Link, batch []Record) bool {
+	if !slices.ContainsFunc(batch, func(r Record) bool { return IsPreciseTime(r.Time) }) {
+		return false
+	}
+	needed := make(map[placedRecord]int32)
 	for _, r := range batch {
-		needed[r]++
-		if a := f.all[placedRecord{at, r}]; a.link <= link || a.count < needed[r] {
+		key := placedRecord{at, r}
+		needed[key]++
+		if needed[key] > f.all[key].leftFor(link) {
 			return false
 		}
 	}
-	return slices.ContainsFunc(batch, func(r Record) bool { return IsPreciseTime(r.Time) })
-}
-
-// TakeRetryOf is HasRetryOf for a batch that is then dropped. Each record that has arrived stands for only one first attempt.
-func (f *Firsts) TakeRetryOf(at Place, link Link, batch []Record) bool {
-	if !f.HasRetryOf(at, link, batch) {
-		return false
-	}
-	for _, r := range batch {
-		a := f.all[placedRecord{at, r}]
-		a.count--
-		f.all[placedRecord{at, r}] = a
+	for key, n := range needed {
+		a := f.all[key]
+		a.taken, a.takenBy = a.count-a.leftFor(link)+n, link
+		f.all[key] = a
 	}
 	return true
 }

@@ -214,6 +214,14 @@ func (r *record) setContent(content []byte) {
 // Len returns the number of records.
 func (b *Batch) Len() int { return len(b.records) }
 
+// ContentBytes returns the size of all record keys, values and headers, without compression.
+func (b *Batch) ContentBytes() (size int) {
+	for i := range b.records {
+		size += len(b.records[i].content)
+	}
+	return size
+}
+
 // Digests returns a digest of each record's content. Digests with the same seed can be compared.
 // The seed is secret, so that nobody can make two records with the same digest.
 func (b *Batch) Digests(seed uint64) []stamp.Record {

@@ -291,8 +291,11 @@ func (r *Table) Digest(batch []byte) ([]stamp.Record, error) {
 	if err != nil {
 		return nil, err
 	}
-	return decoded.Digests(r.seed), nil
+	return r.DigestsOf(decoded), nil
 }
+
+// DigestsOf is Digest for a batch that is decoded already.
+func (r *Table) DigestsOf(batch *records.Batch) []stamp.Record { return batch.Digests(r.seed) }
 
 // Delivered records that the client has a batch's success, as far as anyone can know. It ends the receipts
 // that the batch has claimed.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/produce/step"
 )
@@ -18,7 +19,7 @@ import (
 // broker. A batch of a closed connection is dropped if they prove that it was retried; see stamp.Firsts.
 
 const (
-	// A connection's first records are those of its first firstBytes. Each record counts for recordBytes more.
+	// A connection's first records are those of its first firstBytes, when decompressed. Each record counts for recordBytes more.
 	firstBytes  = 8 << 20
 	recordBytes = 512
 	// closeWait is how long a late request waits for its connection's end, which a tunnel passes on right behind it.
@@ -41,8 +42,10 @@ func (f *Firsts) with(use func(*stamp.Firsts)) {
 
 // lateness is what a connection keeps for this file.
 type lateness struct {
-	room   int   // how many more of its bytes go into Firsts
-	lastAt int64 // when its previous request came, by Clock.Now
+	room      int   // how many more of its bytes go into Firsts
+	lastAt    int64 // when its previous request came, by Clock.Now
+	wasClosed bool  // the connection was closed by then
+	mayDrop   bool  // see dropLate
 }
 
 // noteFirsts adds the records of p to Firsts, while the connection is new.
@@ -52,8 +55,13 @@ func (s *Step) noteFirsts(p *step.Request) {
 		if !s.isPlain(p, i) {
 			continue
 		}
-		all, _ := s.cfg.Receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
-		s.lateness.room -= len(s.view.RecordsOf(i)) + len(all)*recordBytes
+		batch, err := records.Decode(s.view.RecordsOf(i))
+		if err != nil {
+			s.lateness.room = 0
+			return
+		}
+		all := s.cfg.Receipts.DigestsOf(batch)
+		s.lateness.room -= batch.ContentBytes() + len(all)*recordBytes
 		s.cfg.Firsts.with(func(f *stamp.Firsts) {
 			f.Add(p.Stamps[i].Place, link, all)
 			s.cfg.Firsts.newest.Store(max(s.cfg.Firsts.newest.Load(), uint64(link)))
@@ -68,30 +76,37 @@ func (s *Step) isPlain(p *step.Request, i int) bool {
 
 // dropLate drops the batches of p that a newer connection has retried, if this one is closed. While it is open, a program waits
 // for the response, so they are its own messages.
+//
+// Late requests follow a silence. Once one of their batches is written, all later requests are written, too. Otherwise its
+// old values would stay the last.
 func (s *Step) dropLate(p *step.Request) {
-	link, mayWait := stamp.Link(s.client.Link), p.Since-s.lateness.lastAt >= stamp.ShortestTimeout // a tunnel has held it that long
-	s.lateness.lastAt = p.Since
-	if s.cfg.Firsts.newest.Load() <= uint64(link) || !mayWait && !s.client.Disconnected.Load() {
+	l, link := &s.lateness, stamp.Link(s.client.Link)
+	followsSilence := p.Since-l.lastAt >= stamp.ShortestTimeout && !l.wasClosed
+	l.lastAt, l.wasClosed = p.Since, s.client.Disconnected.Load()
+	l.mayDrop = (l.mayDrop || followsSilence) && s.cfg.Firsts.newest.Load() > uint64(link)
+	if !l.mayDrop {
 		return
 	}
 	now := time.Now().UnixMilli()
 	for i := range p.Batches {
-		if !s.isPlain(p, i) || !stamp.MayBeLate(s.view.Partitions[i].Batch.BaseTimestamp, now) {
+		if !s.isPlain(p, i) {
 			continue
 		}
-		all, _ := s.cfg.Receipts.Digest(s.view.RecordsOf(i))
+		var all []stamp.Record
+		if stamp.MayBeLate(s.view.Partitions[i].Batch.BaseTimestamp, now) {
+			all, _ = s.cfg.Receipts.Digest(s.view.RecordsOf(i))
+		}
 		var isLate bool
-		s.cfg.Firsts.with(func(f *stamp.Firsts) { isLate = f.HasRetryOf(p.Stamps[i].Place, link, all) })
+		s.cfg.Firsts.with(func(f *stamp.Firsts) { isLate = f.TakeRetryOf(p.Stamps[i].Place, link, all) })
 		if !isLate {
+			l.mayDrop = false
 			continue
 		}
 		if !s.awaitClose() {
+			l.mayDrop = false
 			return
 		}
-		s.cfg.Firsts.with(func(f *stamp.Firsts) { isLate = f.TakeRetryOf(p.Stamps[i].Place, link, all) })
-		if isLate {
-			p.Batches[i].RespondLocally(step.Failure(wire.RequestTimedOut))
-		}
+		p.Batches[i].RespondLocally(step.Failure(wire.RequestTimedOut))
 	}
 }
 

@@ -21,6 +21,7 @@ func TestRequestsThatATunnelHasHeldBack(t *testing.T) {
 	}{
 		"a retry":                            {"ab", longAgo, "abc"},
 		"a retry behind earlier ones":        {"xab", longAgo, "xabc"},
+		"the first value has expired":        {"b", longAgo, "bcab"},
 		"another program":                    {"x", longAgo, "xcab"},
 		"its equal messages":                 {"ab", Recent, "abcab"},
 		"an equal timestamp drops no others": {"a", longAgo, "acb"},
