@@ -6,7 +6,7 @@ import "slices"
 // is stored. The first attempt must then be dropped, and that needs the same proof as a receipt of a client that has left early:
 // equal timestamps. A later timestamp proves nothing, since another program may have sent the same message.
 
-// maxFirsts limits Firsts to about 5 MiB.
+// Firsts makes room when it has maxFirsts records, which take about 5 MiB. One batch can add half as many again.
 const maxFirsts = 32_768
 
 // Firsts holds the first records of new connections, which may be such retries. The zero value is empty.
@@ -21,7 +21,8 @@ type placedRecord struct {
 type arrivals struct {
 	link  Link
 	count int32
-	// taken is for how many records of the connection takenBy they have stood. A client can try on several connections.
+	// taken is how many of them have matched a late record of the connection takenBy. Each older connection counts anew,
+	// since a tunnel may have held several attempts.
 	taken   int32
 	takenBy Link
 }
