@@ -41,6 +41,7 @@ type said struct {
 	waiting bool
 	tail    *Tail
 	fills   []Verdict // those that aren't Whole, and have no answer yet
+	seen    []*Copy   // see Question.Seen
 	from    int64     // of the last Read verdict
 }
 
@@ -170,6 +171,9 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 			}
 		}
 		d.table.Find(s.Copy, held, offset)
+	case "uncommitted": // the log holds the whole batch, above the high watermark
+		d.table.Find(s.Copy, s.Copy.Records, offset)
+		d.table.OnlyAtLeader(s.Copy)
 	case "absent": // the log does not hold the batch
 		if d.table.TakeAttempt(s.Copy, d.said[len(d.said)-1].records) != nil {
 			fmt.Fprintf(&d.out, "send the attempt of #%d again\n", n)
@@ -223,7 +227,7 @@ func (d *dialogue) filled(c *Copy, state State, offset int64) {
 }
 
 func (d *dialogue) submit(s *said) {
-	v := d.table.Submit(Question{Place: s.Place, Records: s.records, Gone: s.gone, LeftEarly: s.LeftEarly, Link: s.Link, Sure: true, Tail: s.tail})
+	v := d.table.Submit(Question{Place: s.Place, Records: s.records, Gone: s.gone, LeftEarly: s.LeftEarly, Link: s.Link, Sure: true, Seen: s.seen, Tail: s.tail})
 	s.waiting = v.Kind == Wait || v.Kind == Ask || v.Kind == Read || v.Kind == Search || v.Kind == Fill && !v.Whole
 	claimed := func(i int) bool { return i < len(v.Claims) && v.Claims[i].Copy != nil }
 	var old, rest []string
@@ -247,6 +251,7 @@ func (d *dialogue) submit(s *said) {
 	case Drop:
 		fmt.Fprintln(&d.out, "drop")
 	case Search:
+		s.seen = append(s.seen, v.Copy)
 		fmt.Fprintf(&d.out, "search the log for #%d\n", original())
 	case Fill:
 		fmt.Fprintf(&d.out, "write %v into the slot of #%d\n", old, original())

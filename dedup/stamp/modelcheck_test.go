@@ -22,6 +22,7 @@ type small struct {
 	shared                     bool
 	bug                        bug
 	compaction
+	followers
 	dialect
 }
 
@@ -30,6 +31,7 @@ func (s small) start() *world {
 	w.faults, w.ends, w.boots, w.backs, w.inTurn, w.bug = s.faults, s.ends, s.boots, s.backs, s.inTurn, s.bug
 	w.sweeps, w.moves, w.slow, w.atOnce = s.sweeps, s.moves, s.slow, s.atOnce
 	w.compaction, w.dialect, w.shared = s.compaction, s.dialect, s.shared
+	w.followers = s.followers
 	return w
 }
 

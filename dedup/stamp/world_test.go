@@ -39,7 +39,8 @@ type world struct {
 	later  string // a value that was acknowledged, but is not the last of its key in the log
 	// compaction is what happens on a compacted topic; see compacted_test.go.
 	compaction
-	sharing // see attempt_test.go
+	sharing   // see attempt_test.go
+	followers // see at_leader_test.go
 }
 
 // dialect is how the broker answers, and how that is read.
@@ -83,9 +84,10 @@ type request struct {
 	came    int // the length of the log when it came
 	tail    Tail
 
-	lost     bool   // its connection to the broker broke
-	attempt  []byte // it has to send this again
-	searched *Copy  // the copy in whose slot it has found nothing
+	lost     bool    // its connection to the broker broke
+	attempt  []byte  // it has to send this again
+	seen     []*Copy // see Question.Seen
+	searched *Copy   // the copy in whose slot it has found nothing
 }
 
 // Errors as a client sees them.
@@ -111,6 +113,7 @@ const (
 	blindTrusts         // a log that may not be read is taken for one without other values
 	emptyIsFinal        // an empty slot counts as final, although its first attempt may still arrive
 	anyRetryResends     // a retry of a part of an attempt sends all of it again
+	leaderIsEnough      // a copy that only the leader has counts as stored for later retries, too
 )
 
 func newWorld(programs ...string) *world {
@@ -156,6 +159,7 @@ func (w *world) actions() (all []model.Action) {
 		})
 	}
 	w.others(add)
+	w.loseLeader(add)
 	if w.boots > 0 {
 		add("Oncegate restarts", func() { w.boots--; w.restart() })
 	}
@@ -224,7 +228,7 @@ func (r *request) content(p *process) string {
 
 // submit asks the table about a request, and carries out its verdict.
 func (w *world) submit(r *request) {
-	v := w.table.Submit(Question{Place: r.Place, Records: r.records, Sure: r.sure || !w.slow, Tail: w.tailOf(r)})
+	v := w.table.Submit(Question{Place: r.Place, Records: r.records, Sure: r.sure || !w.slow, Seen: r.seen, Tail: w.tailOf(r)})
 	r.waiting, r.sent, r.filling = false, nil, nil
 	if v.Kind == Fill && w.bug == newSlot {
 		w.table.Close(v.Copy)
@@ -259,6 +263,7 @@ func (w *world) submit(r *request) {
 			}
 			if r.attempt == nil {
 				w.table.Find(v.Copy, held, int64(f.offset))
+				w.see(r, v.Copy)
 				w.resubmit()
 				w.submit(r)
 			}
@@ -365,6 +370,7 @@ func (w *world) broker(name string, r *request, add func(string, func())) {
 			w.hear(r, produceerr.Response{Code: 45, Offset: -1})
 		}
 	})
+	w.storeAtLeader(name, r, add)
 	if w.backs > 0 && r.Refilled() {
 		add("instead of "+name, func() { w.backs--; w.takeBack(r) })
 	}
@@ -426,6 +432,9 @@ func (w *world) hear(r *request, a produceerr.Response) {
 func (w *world) learn(r *request, state State, offset int64) {
 	if v := r.filling; v != nil {
 		w.table.Filled(*v, state, offset)
+		if state == Stored {
+			w.see(r, v.Copy)
+		}
 		r.failed = r.failed || state == Unknown
 		switch {
 		case len(r.later) > 0:
@@ -446,6 +455,9 @@ func (w *world) learn(r *request, state State, offset int64) {
 		}
 		w.table.Answer(&r.Batch, state, offset)
 		w.keepAttempt(r)
+		if state == Stored && r.Refilled() {
+			w.see(r, r.Copy)
+		}
 		if state == Stored {
 			r.answer(success)
 		} else {
@@ -676,6 +688,9 @@ func (w *world) key() string {
 		if r.filling != nil {
 			fmt.Fprint(&b, "f", copies(r.filling.Copy))
 		}
+		for _, c := range r.seen {
+			fmt.Fprint(&b, "s", copies(c))
+		}
 		for _, c := range r.Claims {
 			fmt.Fprint(&b, copies(c.Copy), c.At)
 		}
@@ -691,13 +706,13 @@ func (w *world) key() string {
 	for _, r := range w.late {
 		say(r)
 	}
-	fmt.Fprint(&b, w.resent, w.hasPartialRetry)
+	fmt.Fprint(&b, w.resent, w.hasPartialRetry, w.followers)
 	for _, c := range w.table.oldest {
 		if w.shared && !c.gone {
 			fmt.Fprint(&b, w.table.attempts[c.Place].batch)
 		}
 		if !c.gone {
-			fmt.Fprint(&b, "c", copies(c), c.Place.Topic, c.State, c.Offset, c.receipts, c.refilling, c.refilled, c.partly, c.ambiguous, c.rank, c.follows, c.outdated, c.Slot, len(c.Records), w.slots[c.Slot])
+			fmt.Fprint(&b, "c", copies(c), c.Place.Topic, c.State, c.Offset, c.receipts, c.refilling, c.refilled, c.partly, c.ambiguous, c.isAtLeader, c.rank, c.follows, c.outdated, c.Slot, len(c.Records), w.slots[c.Slot])
 		}
 	}
 	return b.String()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/sequence"
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 )
 
 // A writer's batches have consecutive sequence numbers, and it may join several of the client's. Each of these parts is a
@@ -40,9 +41,16 @@ func (r *Table) LocationOf(c *stamp.Copy) Location {
 	return Location{Near: unknownOffset}
 }
 
-// find passes what a search has found to the core. held has the records of the batch at offset, and c begins after
+// find passes what a search has found to the core. held has the records of the found batch, and c begins after
 // the first few of them. If that batch was joined, it also settles c's other parts. The caller holds mu.
-func (r *Table) find(t *stamp.Table, c *stamp.Copy, held []stamp.Record, offset int64, before int32) {
+func (r *Table) find(t *stamp.Table, c *stamp.Copy, held []stamp.Record, found kafkalog.Found) {
+	before := found.Before
+	settle := func(part *stamp.Copy, held []stamp.Record, at int32) {
+		t.Find(part, held, found.Offset+int64(at))
+		if found.IsUncommitted {
+			t.OnlyAtLeader(part)
+		}
+	}
 	own, isChained := r.locations[c]
 	if isChained && held == nil && c.State == stamp.Taken { // its other parts would search in vain, too
 		for part := range r.siblingsOf(c, own.Before) {
@@ -52,15 +60,15 @@ func (r *Table) find(t *stamp.Table, c *stamp.Copy, held []stamp.Record, offset 
 		}
 	}
 	if !isChained || before == 0 && len(held) <= len(c.Records) || int(before) >= len(held) {
-		t.Find(c, held, offset)
+		settle(c, held, 0)
 		return
 	}
 	for part, l := range r.siblingsOf(c, before) {
 		if end := int(l.Before) + len(part.Records); (part.State == stamp.Unknown || part.State == stamp.Taken) && end <= len(held) {
-			t.Find(part, held[l.Before:end], offset+int64(l.Before))
+			settle(part, held[l.Before:end], l.Before)
 		}
 	}
-	t.Find(c, held[before:], offset+int64(before))
+	settle(c, held[before:], before)
 }
 
 // siblingsOf yields the other open parts of a joined batch, in which so many records come before c. The caller holds mu.

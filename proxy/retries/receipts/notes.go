@@ -97,7 +97,7 @@ func updateNote(n *journal.Note, c *stamp.Copy) {
 		n.SetPartly()
 	}
 	switch {
-	case c.State != stamp.Stored:
+	case !c.IsDurable():
 	case c.Complete():
 		n.SetStored(c.Offset)
 	default:

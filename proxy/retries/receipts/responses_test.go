@@ -1,12 +1,15 @@
 package receipts
 
 import (
+	"context"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/dedup/produceerr"
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/test/kit/batches"
 )
@@ -45,13 +48,7 @@ func (u unsure) submit(letters string) stamp.Verdict {
 
 // fill writes a retry into the copy's slot. The broker answers with a code, and leaves the offset at 0.
 func (u unsure) fill(letters string, code int16) (stored bool) {
-	b, _ := u.batch(letters)
-	stored, _, err := u.Fill(u.submit(letters), b, func([]byte) (*kmsg.ProduceResponseTopicPartition, error) {
-		return &kmsg.ProduceResponseTopicPartition{ErrorCode: code}, nil
-	})
-	if err != nil {
-		u.t.Fatal(err)
-	}
+	stored, _ = u.Filled(u.submit(letters), produceerr.Response{Code: code}, false)
 	return stored
 }
 
@@ -79,6 +76,25 @@ func TestDuplicateSequenceAfterAPart(t *testing.T) {
 		}
 		if v := u.submit("abc"); want && v.Claims[0].Offset() != unknownOffset {
 			t.Errorf("the offset beside an error is believed: %d", v.Claims[0].Offset())
+		}
+	}
+}
+
+// A copy above the high watermark can vanish with its leader, so the next retry has to search again.
+func TestACopyAboveTheHighWatermark(t *testing.T) {
+	t.Parallel()
+	for isUncommitted, want := range map[bool]stamp.Kind{false: stamp.LeaveOut, true: stamp.Search} {
+		u := newUnsure(t, "abc")
+		u.fill("abcx", wire.OutOfOrderSequenceNumber)
+		batch, records := u.batch("abc")
+		find := func(context.Context, kafkalog.Search) (kafkalog.Found, error) {
+			return kafkalog.Found{Batch: batch, IsUncommitted: isUncommitted}, nil
+		}
+		if _, err := u.Search(t.Context(), u.submit("abc").Copy, records, "topic", find, zap.NewNop()); err != nil {
+			t.Fatal(err)
+		}
+		if got := u.submit("abc").Kind; got != want {
+			t.Errorf("uncommitted: %t; the verdict is %v, want %v", isUncommitted, got, want)
 		}
 	}
 }

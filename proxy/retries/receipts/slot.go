@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/produceerr"
@@ -18,28 +17,13 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Writer writes a batch to a partition, and returns the broker's response.
-type Writer func(batch []byte) (*kmsg.ProduceResponseTopicPartition, error)
-
-// Fill carries out a Fill verdict. It writes the claimed records of a batch into the slot of their copy, and
-// passes the broker's response to the core. If it returns an error code, the client must get that code. If the
-// caller has sent the records already, batch is nil, and write only waits for the response.
-func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, code int16, err error) {
-	var resp *kmsg.ProduceResponseTopicPartition
-	if batch != nil {
-		batch, err = records.ForSlot(batch, v)
-	}
-	if err == nil {
-		resp, err = write(batch)
-	}
+// Filled passes the broker's response to the write of a Fill verdict to the core. atLeader is set if the write had acks=1. If
+// it returns an error code, the client must get that code.
+func (r *Table) Filled(v stamp.Verdict, resp produceerr.Response, atLeader bool) (stored bool, code int16) {
 	r.change(func(t *stamp.Table) {
 		// The task is created after the write, since others may have written into the slot meanwhile.
 		task := resolver.New(resolver.Task{Goal: resolver.Write, SuccessIsProof: true, Slot: slotHistory(v.Copy, true)})
-		if err != nil {
-			task.Failed(resolver.Failure)
-		} else {
-			task.Answered(produceerr.Response{Code: resp.ErrorCode, Offset: resp.BaseOffset, LogStart: resp.LogStartOffset})
-		}
+		task.Answered(resp)
 		res := task.Result()
 		state := stamp.Unknown // even after a refusal, an earlier write may have filled the slot
 		switch {
@@ -53,12 +37,20 @@ func (r *Table) Fill(v stamp.Verdict, batch []byte, write Writer) (stored bool, 
 			if _, isChained := r.locations[v.Copy]; isChained { // the error may be about a gap before the slot
 				v.Copy.Searches = MaxSearches
 			}
-		case err == nil:
-			code = resp.ErrorCode
+		default:
+			code = resp.Code
 		}
 		t.Filled(v, state, res.Offset)
+		if atLeader {
+			t.OnlyAtLeader(v.Copy)
+		}
 	})
-	return stored, code, err
+	return stored, code
+}
+
+// NotFilled records that the write of a Fill verdict has got no response.
+func (r *Table) NotFilled(v stamp.Verdict) {
+	r.change(func(t *stamp.Table) { t.Filled(v, stamp.Unknown, unknownOffset) })
 }
 
 // Searcher looks for a batch in the log.
@@ -125,7 +117,7 @@ func (r *Table) Search(ctx context.Context, c *stamp.Copy, retry []stamp.Record,
 		notice.ReceiptUnreadable.Log(log,
 			zap.String("topic", topic), zap.Int32("partition", c.Place.Partition), zap.Error(res.Err))
 	}
-	r.change(func(t *stamp.Table) { r.find(t, c, held, res.Offset, found.Before) })
+	r.change(func(t *stamp.Table) { r.find(t, c, held, found) })
 	return nil, nil
 }
 

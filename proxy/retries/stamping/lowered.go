@@ -38,9 +38,10 @@ func (s *Step) isNewWhileFollowersLag(p *step.Request, r *retry) bool {
 	return s.cfg.Receipts.Compare(p.Stamps[r.index].Place, r.digests) != stamp.Proven
 }
 
-// leaderSuffices reports whether the retry in batch i has waited long enough for the followers to get copy c. Its client would
-// get errors until they are back, and lose the messages behind it. So a copy that only the leader has counts. If the
-// broker does not show those, the retry is stored again.
+// leaderSuffices reports whether the followers have had their time to get copy c, which batch i retries. Its client would get
+// errors until they are back, and could lose or reorder the messages behind it. So a copy that only the leader has counts.
 func (s *Step) leaderSuffices(p *step.Request, i int, c *stamp.Copy) bool {
-	return s.MayLower(p, i) && time.Since(time.UnixMilli(c.Since())) > s.cfg.GiveUp
+	return s.MayLower(p, i) && (ageOf(c) > core.FollowersTimeout*time.Millisecond || s.set.FollowersLag(s.taken[i]))
 }
+
+func ageOf(c *stamp.Copy) time.Duration { return time.Since(time.UnixMilli(c.Since())) }

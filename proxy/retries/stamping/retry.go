@@ -21,16 +21,14 @@ type retry struct {
 	index     int // its index in the request
 	digests   []stamp.Record
 	tail      stamp.Tail
-	confirmed bool         // the broker has confirmed that its topic is still the same
-	fillsGap  bool         // its first attempt may not be stored; see mayDrop
-	fills     []*slotWrite // its writes into old slots that have no response yet
-	// found holds the copies that were just written or searched for. Without topic ids, a topic that was
-	// created again looks like the old one. So each other copy must first be searched for in the log.
-	found    []*stamp.Copy
-	unsure   []*stamp.Copy // see noteLeftOut
-	throttle int32
-	logStart int64  // from the response to a chain, or to a write into an old slot; −1 if there was none
-	rest     []byte // the batch without its retries; nil if no record or every record is a retry
+	confirmed bool          // the broker has confirmed that its topic is still the same
+	fillsGap  bool          // its first attempt may not be stored; see mayDrop
+	fills     []*slotWrite  // its writes into old slots that have no response yet
+	found     []*stamp.Copy // see stamp.Question.Seen
+	unsure    []*stamp.Copy // see noteLeftOut
+	throttle  int32
+	logStart  int64  // from the response to a chain, or to a write into an old slot; −1 if there was none
+	rest      []byte // the batch without its retries; nil if no record or every record is a retry
 }
 
 // decideRetries decides on the batches of p whose client has open copies, side by side. It returns those that were
@@ -98,7 +96,7 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 	receipts, b, st := s.cfg.Receipts, &p.Batches[i], &p.Stamps[i]
 	for err == nil && b.Disposition == step.Untracked {
 		question := stamp.Question{
-			Place: st.Place, Records: r.digests, Sure: r.confirmed, Tail: &r.tail,
+			Place: st.Place, Records: r.digests, Sure: r.confirmed, Tail: &r.tail, Seen: r.found, LacksTopicID: !s.hasTopicID(i),
 			Gone: s.mayDrop(p, r), LeftEarly: s.checkLeftEarly(p), Link: stamp.Link(s.client.Link),
 		}
 		v, changed := receipts.Submit(question)
@@ -126,20 +124,14 @@ func (s *Step) decideRetry(p *step.Request, r *retry) (err error) {
 		case stamp.Read:
 			err = s.readTail(i, &r.tail, r.digests, v.From)
 		case stamp.Fill:
-			s.fill(r, v)
+			s.fill(p, r, v)
 			if v.Whole {
 				err = s.awaitFills(p, r)
 			}
 		case stamp.Search:
+			r.found = append(r.found, v.Copy)
 			err = s.search(p, r, v.Copy)
 		case stamp.LeaveOut:
-			unseen := slices.DeleteFunc(copiesOf(v.Claims), func(c *stamp.Copy) bool { return slices.Contains(r.found, c) })
-			if len(unseen) > 0 && !s.hasTopicID(i) {
-				receipts.Undo(v.Claims, nil)
-				r.found = append(r.found, unseen[0])
-				err = s.search(p, r, unseen[0])
-				continue
-			}
 			logStart := s.logStartOf(r, st.Place)
 			if receipts.UndoIfDeleted(v.Claims, logStart) { // a success needs a copy in the log
 				continue

@@ -30,7 +30,8 @@ func (s *Step) search(p *step.Request, r *retry, c *stamp.Copy) error {
 	if attempt != nil {
 		return s.resend(p, r, c, attempt)
 	}
-	if leaderSuffices && errors.Is(err, kafkalog.ErrNotCommitted) {
+	// The broker shows nothing above the high watermark. In the end, a duplicate is better than a loss.
+	if leaderSuffices && errors.Is(err, kafkalog.ErrNotCommitted) && ageOf(c) > s.cfg.GiveUp {
 		s.cfg.Receipts.Deleted(c)
 		return nil
 	}

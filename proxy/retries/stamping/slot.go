@@ -3,8 +3,7 @@ package stamping
 import (
 	"cmp"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/oncegate/oncegate/dedup/produceerr"
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -21,11 +20,12 @@ import (
 type slotWrite struct {
 	verdict stamp.Verdict
 	result  writer.Result
+	lowered bool // only the leader may have it
 	err     error
 }
 
 // fill carries out a Fill verdict. It does not wait for the result.
-func (s *Step) fill(r *retry, v stamp.Verdict) {
+func (s *Step) fill(p *step.Request, r *retry, v stamp.Verdict) {
 	if v.Whole { // the next verdict claims the receipts again
 		s.cfg.Receipts.Undo(v.Claims, nil)
 	}
@@ -38,12 +38,16 @@ func (s *Step) fill(r *retry, v stamp.Verdict) {
 		return
 	}
 	at := s.cfg.Receipts.LocationOf(v.Copy)
-	s.conn.Lock()
-	s.set.Add(s.taken[r.index], &writer.Part{
+	part := &writer.Part{
 		Batch: some, Origin: core.Refill, Stamp: core.Stamp(v.Copy.Slot), Acks: -1, TimeoutMillis: step.RaisedTimeout,
 		Before: at.Before, Near: at.Near, FirstTimestamp: v.Copy.Oldest(),
-		Done: func(part *writer.Part) { f.result = part.Result },
-	})
+		Done: func(part *writer.Part) { f.result, f.lowered = part.Result, part.Lowered },
+	}
+	if s.MayLower(p, r.index) {
+		allowLowering(part)
+	}
+	s.conn.Lock()
+	s.set.Add(s.taken[r.index], part)
 	s.set.Send()
 	s.deliver()
 }
@@ -92,17 +96,15 @@ func (s *Step) awaitFills(p *step.Request, r *retry) (failure error) {
 	s.ask.Tasks.Yield()
 	ended := s.set.AwaitAnswers(w)
 	for _, f := range r.fills {
-		var a wire.PartitionResponse
-		stored, code, err := s.cfg.Receipts.Fill(f.verdict, nil, func([]byte) (*kmsg.ProduceResponseTopicPartition, error) {
-			if err := cmp.Or(ended, f.err); err != nil {
-				return nil, err
-			}
-			a = f.result.Response
-			return &kmsg.ProduceResponseTopicPartition{ErrorCode: a.ErrorCode, BaseOffset: a.BaseOffset, LogStartOffset: a.LogStartOffset}, nil
-		})
-		switch {
-		case err != nil:
+		err := cmp.Or(ended, f.err)
+		if err != nil {
+			s.cfg.Receipts.NotFilled(f.verdict)
 			failure = err
+			continue
+		}
+		a := f.result.Response
+		stored, code := s.cfg.Receipts.Filled(f.verdict, produceerr.Response{Code: a.ErrorCode, Offset: a.BaseOffset, LogStart: a.LogStartOffset}, f.lowered)
+		switch {
 		case b.Disposition == step.Local: // an earlier write of this batch was refused
 		case code != wire.None:
 			b.RespondLocally(s.forClient(refusedInSlot(a, f.verdict.Claims), w.Target))

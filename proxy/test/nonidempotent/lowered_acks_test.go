@@ -183,6 +183,55 @@ func TestRetryOfABatchThatOnlyTheLeaderHad(t *testing.T) {
 	}
 }
 
+// Oncegate is killed, and the followers stay away. The retry goes into its old slot with acks=1, and its client misses that success, too.
+func TestRetryAfterAKillWhileFollowersAreAway(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ isLost, isKilledAgain bool }{
+		"it is still there":             {false, false},
+		"it is lost with its leader":    {true, false},
+		"it is still there, and a kill": {false, true},
+		"it is lost, and a kill":        {true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			first, client, handled := NewUnanswered(t, []bool{false})
+			batch := ProduceRequest(9, 1, Plain(0, "a", Recent))
+			client.Send(batch)
+			Eventually(t, "it is in flight", handled)
+
+			var isLowered atomic.Bool
+			release := make(chan struct{})
+			first.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				first.Broker.KeepControl()
+				if req.(*kmsg.ProduceRequest).Acks == -1 {
+					return Refusal(req, wire.NotEnoughReplicas), nil, !isLowered.Load()
+				}
+				if isLowered.Swap(true) {
+					return nil, nil, false
+				}
+				first.Broker.SleepControl(func() { <-release })
+				success := Refusal(req, wire.None).(*kmsg.ProduceResponse)
+				firstAnswer(success).BaseOffset = 0
+				return success, nil, c.isLost
+			})
+			r := first.KillForLong(t, Patient, raiseAuto)
+			client = r.Dial(t)
+			client.Send(batch)
+			Eventually(t, "the retry has acks=1", isLowered.Load)
+			exit(t, client, r.SessionOf(t, client))
+			close(release)
+			r.AwaitSessions(t, 0)
+			if c.isKilledAgain {
+				r = r.Kill(t)
+			}
+
+			client = r.Dial(t)
+			Expect(t, "the next retry", client.Produce(batch), []Answer{{0, 0, 0}})
+			Expect(t, "log", client.Values(), "a")
+		})
+	}
+}
+
 // A client has its success for such a batch. After a kill, an equal message is new.
 func TestLoweredSuccessLeavesNoReceipt(t *testing.T) {
 	t.Parallel()

@@ -444,7 +444,7 @@ func TestMarkedBatchIsFoundAtItsLeader(t *testing.T) {
 	Expect(t, "the log's end", r.Direct(t).End(0), 1)
 }
 
-// The followers stay away, and Oncegate is killed. The retry waits for them only until GiveUp, and is stored once.
+// The followers stay away, and Oncegate is killed. The retry does not wait for them, and is stored once.
 func TestMarkedBatchIsFoundAtItsLeaderAfterAKill(t *testing.T) {
 	t.Parallel()
 	for name, kill := range map[string]func(*Journaled, *testing.T, ...func(*proxy.Config)) *Journaled{
