@@ -14,8 +14,8 @@ import (
 // Writer is one client: all connections with the same user, client id and host. Receipts identify
 // clients in the same way.
 type Writer struct {
-	connections int         // guarded by Table.mu
-	byBroker    map[any]int // the connections to each broker; guarded by Table.mu
+	connections int               // guarded by Table.mu
+	byBroker    map[any]*rollCall // guarded by Table.mu
 	plain       atomic.Bool
 	joined      atomic.Uint64
 	hasClosed   atomic.Bool // closed is not empty
@@ -80,14 +80,14 @@ func (ws *Table) Departs() {
 	ws.removeAnonymous()
 }
 
-// Joins records which client an anonymous connection belongs to, and returns that client. Brokers are compared with ==.
-func (ws *Table) Joins(client string, broker any) *Writer {
+// Joins records which client an anonymous connection belongs to. Brokers are compared with ==.
+func (ws *Table) Joins(client string, broker any) *Member {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.all[client]
 	switch {
 	case w == nil:
-		w = &Writer{byBroker: make(map[any]int), writes: make(map[topics.Partition]writing)}
+		w = &Writer{byBroker: make(map[any]*rollCall), writes: make(map[topics.Partition]writing)}
 		if ws.all == nil {
 			ws.all = make(map[string]*Writer)
 		}
@@ -96,9 +96,11 @@ func (ws *Table) Joins(client string, broker any) *Writer {
 		ws.idle--
 	}
 	w.connections++
-	w.byBroker[broker]++
+	if w.byBroker[broker] == nil {
+		w.byBroker[broker] = new(rollCall)
+	}
 	ws.removeAnonymous()
-	return w
+	return w.byBroker[broker].join(w, broker)
 }
 
 // find returns a client, or nil.
@@ -115,24 +117,16 @@ func (ws *Table) HasSeveral(w *Writer) bool {
 	return w.connections > 1
 }
 
-// HasSeveralTo reports whether a client has more than one connection to a broker.
-func (ws *Table) HasSeveralTo(w *Writer, broker any) bool {
-	ws.mu.Lock()
-	defer ws.mu.Unlock()
-	return w.byBroker[broker] > 1
-}
-
 // Leaves makes a client's connection anonymous again.
-func (ws *Table) Leaves(w *Writer, broker any) {
+func (ws *Table) Leaves(m *Member) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.anonymous++
-	w.connections--
-	w.byBroker[broker]--
-	if w.byBroker[broker] == 0 {
-		delete(w.byBroker, broker)
+	if wasLast := m.leave(); wasLast {
+		delete(m.byBroker, m.broker)
 	}
-	if w.connections == 0 {
+	m.connections--
+	if m.connections == 0 {
 		ws.idle++
 	}
 }

@@ -19,7 +19,7 @@ func (s *Step) Register() { s.identity = s.cfg.Writers.Joins(s.client.Digest(), 
 // Unregister undoes Register.
 func (s *Step) Unregister() {
 	if s.identity != nil {
-		s.cfg.Writers.Leaves(s.identity, s.client.Endpoint)
+		s.cfg.Writers.Leaves(s.identity)
 		s.identity = nil
 	}
 }
@@ -34,11 +34,10 @@ type otherBroker struct {
 // from other brokers, the result lists those connections. It waits for the connections that the client has closed.
 // The error is ErrOvertaken; see overtaken.go.
 func (s *Step) checkNotOvertaken(p *step.Request) (others []otherBroker, err error) {
-	if !s.hasWritten && s.cfg.Writers.HasSeveral(s.identity) {
+	if !s.hasWritten && s.cfg.Writers.HasSeveral(s.identity.Writer) {
 		s.cfg.Ends.Look() // a closed connection may not have got as far as to name its partitions
-		if s.cfg.Writers.HasSeveralTo(s.identity, s.client.Endpoint) {
-			s.lateness.room = firstBytes
-		}
+		s.identity.CallOthers()
+		s.lateness.room = firstBytes
 	}
 	s.hasWritten = true
 	before := s.identity.Joined()
@@ -144,7 +143,7 @@ func (s *Step) registerWrite(p *step.Request) (newest, alone bool) {
 	newest, alone = true, true
 	for i := range p.Stamps {
 		at := &p.Stamps[i].Place
-		current := soleWriter{s.identity, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.identity.Joined()}
+		current := soleWriter{s.identity.Writer, topics.Partition{Topic: at.Topic, Index: at.Partition}, s.identity.Joined()}
 		if at.Client == "" || current == s.soleWriter {
 			continue
 		}

@@ -15,8 +15,8 @@ import (
 // A tunnel can hold a request back until its client has given up, and has retried it over a new connection. On loopback, that
 // looks like the last request of a program that has exited, which must be written. Only the retry tells them apart.
 //
-// Retries are the first records of their connection. So these are remembered, if the client has another connection to the same
-// broker. A batch of a closed connection is dropped if they prove that it was retried; see stamp.Firsts.
+// Retries are the first records of their connection. So these are remembered, while another connection of the client to the
+// same broker has brought nothing since. A batch of a closed connection is dropped if they prove that it was retried; see stamp.Firsts.
 
 const (
 	// A connection's first records are those of its first firstBytes, when decompressed. Each record counts for recordBytes more.
@@ -50,6 +50,12 @@ type lateness struct {
 
 // noteFirsts adds the records of p to Firsts, while the connection is new.
 func (s *Step) noteFirsts(p *step.Request) {
+	if !s.lateness.mayDrop { // its requests are written, so nothing of it is held back
+		s.identity.Answer()
+	}
+	if s.lateness.room > 0 && s.identity.HaveAllAnswered() {
+		s.lateness.room = 0
+	}
 	link := stamp.Link(s.client.Link)
 	for i := 0; i < len(p.Batches) && s.lateness.room > 0; i++ {
 		if !s.isPlain(p, i) {

@@ -63,7 +63,7 @@ type Step struct {
 	taken     []*writer.Writer     // for each batch of the request that is being decided on; nil if Take has not taken it
 	held      map[stamp.Place]bool // where this connection is listed in Config.Doubts; guarded by its lock
 
-	identity   *connections.Writer // the client that the connection belongs to; nil before its first request
+	identity   *connections.Member // the client that the connection belongs to; nil before its first request
 	hasWritten bool                // checkNotOvertaken was called
 	lastCheck  disconnectCheck     // see checkNotOvertaken
 	soleWriter soleWriter          // the last partition for which registerWrite has found no other connection
