@@ -37,5 +37,8 @@ func (r *Table) ReadTail(ctx context.Context, log *kafkalog.Reader, tail *stamp.
 	if next < tail.End() {
 		tail.Hide(tail.End())
 	}
+	if errors.Is(err, kafkalog.ErrTooMuch) {
+		return nil
+	}
 	return err
 }

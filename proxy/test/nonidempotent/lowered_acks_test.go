@@ -198,6 +198,7 @@ func TestRetryAfterAKillWhileFollowersAreAway(t *testing.T) {
 			batch := ProduceRequest(9, 1, Plain(0, "a", Recent))
 			client.Send(batch)
 			Eventually(t, "it is in flight", handled)
+			exit(t, client, first.SessionOf(t, client)) // the journal then has its receipts, and not its bytes
 
 			var isLowered atomic.Bool
 			release := make(chan struct{})
