@@ -273,7 +273,7 @@ func (w *Writer) isStuck(now int64) bool {
 // client has shown that it sends them again. Any goroutine may call it.
 func (s *Set) Hurry(at topics.Partition, isRetry bool) {
 	s.change(func() {
-		s.awaitsEnd, s.isHurried = s.awaitsEnd || s.gone, s.gone
+		s.awaitsEnd = s.awaitsEnd || s.gone
 		w := s.writers[at]
 		if w == nil || !s.gone || w.acks0Parts > 0 {
 			return
@@ -316,28 +316,4 @@ func (s *Set) Patience() time.Duration {
 		return max(s.cfg.GiveUp, acks0Patience)
 	}
 	return s.cfg.GiveUp
-}
-
-// frozenFactor times GiveUp is five minutes by default. For about that long, Linux keeps the requests of a program that has
-// exited, while the broker reads nothing.
-const frozenFactor = 12
-
-// PatienceWithSilence returns how long a broker may be silent once the client has gone. If it only stands still, Kafka alone would
-// store the requests when it goes on. So they are kept, unless others wait for them or for their ids. Any goroutine may call it.
-func (s *Set) PatienceWithSilence() time.Duration {
-	if !s.IsUsed() {
-		return s.Patience()
-	}
-	s.conn.Lock()
-	defer s.conn.Unlock()
-	isWaitedFor := s.isHurried || slices.ContainsFunc(s.busy, func(w *Writer) bool { return w.hasRule })
-	if s.client.Disconnected.Load() && !isWaitedFor && slices.ContainsFunc(s.busy, (*Writer).reachesLeader) {
-		return max(s.Patience(), frozenFactor*s.cfg.GiveUp)
-	}
-	return s.Patience()
-}
-
-// reachesLeader reports whether the leader's machine has acknowledged the requests in flight, as far as it has room.
-func (w *Writer) reachesLeader() bool {
-	return w.core.InFlight() > 0 && w.sentOn != nil && !w.sentOn.checkOutOfReach()
 }

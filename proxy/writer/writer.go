@@ -279,7 +279,6 @@ type Set struct {
 	wanted       step.Cutoff  // another connection's writer waits for the requests up to here
 	awaited      step.Cutoff  // another connection's reader does
 	isWatched    bool         // the goroutine that reads the requests waits for a change
-	isHurried    bool         // another connection has waited for it since its client has gone
 	awaitsEnd    bool         // somebody waits until the writers are done
 	isFar        bool         // Kafka is far away
 	readsAhead   bool         // it takes a longer backlog with acks=0; see hasRoom

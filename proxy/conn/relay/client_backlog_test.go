@@ -202,7 +202,7 @@ func TestAnswerAfterGiveUp(t *testing.T) {
 	}
 }
 
-// Once its client has gone, a silent broker is waited for only for a limited time.
+// Once its client has gone, a silent broker is waited for only for GiveUp.
 func TestSilentBrokerOfAClientWithABacklog(t *testing.T) {
 	t.Parallel()
 	r, c, release := newBacklog(t, true, onSameMachine, func(c *proxy.Config) { c.GiveUp = time.Millisecond })

@@ -20,14 +20,13 @@ type silence struct {
 	since         int64
 }
 
-// watchBroker closes an upstream connection that has been silent for too long, if its
+// watchBroker closes an upstream connection that has been silent for longer than GiveUp, if its
 // client has gone, or if others wait for its memory. A half-open connection never breaks by itself.
 //
 // While the client waits, Oncegate waits, too. The broker may be slow, or may throttle the client,
 // and only the client knows how long that may take.
 func (s *Session) watchBroker(now int64, budgetAwaited bool) {
-	hadGone := s.client.Disconnected.Load()
-	limit := now - int64(s.pipe.Writers().PatienceWithSilence())
+	limit := now - int64(s.pipe.Writers().Patience())
 	if budgetAwaited {
 		limit = now - int64(s.cfg.GiveUp)
 	}
@@ -50,7 +49,6 @@ func (s *Session) watchBroker(now int64, budgetAwaited bool) {
 	}
 	s.out.checkForDisconnect(now, false)
 	switch {
-	case !hadGone && s.client.Disconnected.Load(): // a backlog had hidden its end, so the limit may be another one
 	case blocksOthers && (!isOverdue || s.up.gaveUp.Load()):
 		// A client that reads no responses must not hold memory that others wait for. Closing its
 		// upstream connection doesn't end such a session.

@@ -163,7 +163,7 @@ func TestBatchesOfAClientThatGaveUpWaitForARetry(t *testing.T) {
 						x.Pass()
 					}
 				}))
-				r := b.NewRigBefore(broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = 5 * time.Second })
+				r := b.NewRigBefore(broker, []string{addr}, Patient)
 				r.BrokerAddr = r.Addr().String()
 				c := r.Dial(t)
 				c.WarmUp()

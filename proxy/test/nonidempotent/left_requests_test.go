@@ -66,31 +66,6 @@ func TestScriptsExitWhileTheBrokerIsSlow(t *testing.T) {
 	Expect(t, "log", r.Dial(t).Values(), "abcdefgh")
 }
 
-// The broker stands still for longer than GiveUp. The kernel of a script that has exited would keep its requests for some minutes.
-func TestAScriptExitsWhileTheBrokerIsFrozen(t *testing.T) {
-	t.Parallel()
-	for frozen, log := range map[time.Duration]string{4 * time.Minute: "abcdefgh", 6 * time.Minute: "a"} {
-		InBubble(t, func(t *testing.T, b *Bubble) {
-			broker, thaw := b.NewBroker(), time.Now().Add(frozen)
-			addr := b.ListenBefore(broker.ListenAddrs()[0], tap.EachRequest(func(x *tap.Exchange) {
-				if x.Key == kmsg.Produce {
-					time.Sleep(time.Until(thaw))
-				}
-				x.Pass()
-			}))
-			r := b.NewRigBefore(broker, []string{addr}, func(c *proxy.Config) { c.GiveUp = 25 * time.Second })
-			c := r.DialAs(t, r.Addr().String(), "script")
-			for _, req := range Singles(-1, -1, "a b c d e f g h") {
-				c.Send(req)
-				time.Sleep(10 * time.Millisecond)
-			}
-			c.Conn.Close()
-			time.Sleep(frozen + time.Minute)
-			Expect(t, "log", r.Dial(t).Values(), log)
-		})
-	}
-}
-
 // A script's only request waits behind an earlier run. Other partitions have nothing to do with that.
 func TestAScriptThatWaitsHoldsUpNoOtherPartition(t *testing.T) {
 	t.Parallel()
