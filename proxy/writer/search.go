@@ -37,7 +37,9 @@ func (b *wanted) response(found kafkalog.Found) (r response, ok bool) {
 		return refusal(wire.NotEnoughReplicasAfterAppend), true
 	}
 	if found.Batch != nil && (b.Origin == core.Claimed || b.Origin == core.Refill) {
-		return b.responseForSlot(&h, found.Before), true
+		r = b.responseForSlot(&h, found.Before)
+		r.AtLeader = found.IsUncommitted
+		return r, true
 	}
 	if found.Batch == nil || h.LastOffsetDelta+1 < found.Before+b.Records {
 		return r, false
