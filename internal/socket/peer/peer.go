@@ -34,6 +34,13 @@ func ResetAtEnd(conn net.Conn) {
 	}
 }
 
+// DeliverAtEnd undoes ResetAtEnd.
+func DeliverAtEnd(conn net.Conn) {
+	if tcp, ok := inner(conn).(*net.TCPConn); ok {
+		tcp.SetLinger(-1)
+	}
+}
+
 // End is the other end of a connection.
 type End struct {
 	Closed bool // its program has closed the connection, or its half of it

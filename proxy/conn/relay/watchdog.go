@@ -1,6 +1,11 @@
 package relay
 
-import "github.com/oncegate/oncegate/internal/socket/peer"
+import (
+	"net"
+	"time"
+
+	"github.com/oncegate/oncegate/internal/socket/peer"
+)
 
 // Watch must be called once a second. It closes connections that are idle or block others, and frees the
 // memory of answered requests. budgetAwaited says whether other sessions wait for Config.Budget, and
@@ -60,10 +65,21 @@ func (s *Session) watchBroker(now int64, budgetAwaited bool) {
 		case isDetached:
 			s.cfg.Stats.GaveUp.Add(1)
 			s.Kill()
+		case s.client.Disconnected.Load() && !peer.IsUnanswered(up):
+			leaveToKernel(up)
 		default:
 			up.Close()
 		}
 	}
+}
+
+// leaveToKernel closes the connection to a broker that stands still. The kernel of a program that has exited would deliver its
+// request once the broker goes on. So ours gets a moment to take the rest of a write that waits.
+func leaveToKernel(up net.Conn) {
+	const moment = 100 * time.Millisecond
+	peer.DeliverAtEnd(up)
+	peer.TakeAll(up)
+	time.AfterFunc(moment, func() { up.Close() })
 }
 
 // holdsMemory reports whether a request that came before the given time holds memory of the budget;
