@@ -86,10 +86,16 @@ func Refuses(conn net.Conn, patience time.Duration) (refused bool) {
 func IsUnanswered(conn net.Conn) (isUnanswered bool) {
 	_ = control(inner(conn), func(fd int) error {
 		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-		if err == nil { // Linux tells the window since 5.4
-			isUnanswered = info.Probes > 0 || info.Retransmits > 0 && info.Snd_wnd > 0
+		if err != nil {
+			return err
 		}
-		return err
+		// Linux answers probes of its closed window only every 500 ms, and the first ones come faster. So one may stay unanswered.
+		var tolerated uint8
+		if info.Notsent_bytes > 0 && info.Snd_wnd == 0 { // Linux tells the window since 5.4
+			tolerated = 1
+		}
+		isUnanswered = info.Probes > tolerated || info.Retransmits > 0 && info.Snd_wnd > 0
+		return nil
 	})
 	return isUnanswered
 }

@@ -24,12 +24,19 @@ func TestIsUnanswered(t *testing.T) {
 			t.Parallel()
 			ours, broker := pair(t)
 			c.fault(t, broker)
-			// The first probes of a closed window come faster than Linux answers them.
-			ours.SetWriteDeadline(time.Now().Add(2500 * time.Millisecond))
-			if _, err := ours.Write(make([]byte, 32<<20)); err == nil {
-				t.Fatal("all data was taken")
+			// The first probes of a closed window come faster than Linux answers them, so no moment may be left out.
+			data, got := make([]byte, 32<<20), false
+			for range 25 {
+				ours.SetWriteDeadline(time.Now().Add(100 * time.Millisecond))
+				if _, err := ours.Write(data); err == nil {
+					t.Fatal("all data was taken")
+				}
+				got = IsUnanswered(ours)
+				if got && !c.want {
+					break
+				}
 			}
-			if got := IsUnanswered(ours); got != c.want {
+			if got != c.want {
 				t.Errorf("got %v", got)
 			}
 		})
