@@ -67,7 +67,8 @@ clients: ## ten client libraries, with every codec and with ids, while answers g
 chaos: ## each fault at each target, kills of Oncegate at every moment, and Kafka without idempotence; needs root
 	$(LONG) -run _Long ./test/chaos
 
-MINUTES = 6
+# A shorter soak does not show whether old files for ids are removed.
+MINUTES = 10
 soak: ## mixed clients and random faults for MINUTES; nothing may keep growing; needs root
 	$(TEST) -v -timeout 600m -run TestSoak ./test/chaos -minutes $(MINUTES)
 

@@ -23,7 +23,8 @@ type sample struct {
 	RSS        int64
 	Goroutines int
 	Files      int
-	Journal    int64
+	Journal    int64 // bytes on disk, without IDs
+	IDs        int64 // bytes in the files for ids
 }
 
 const (
@@ -32,6 +33,9 @@ const (
 	// again. Memory and journal grow during that time. So only a much longer run can show
 	// that they stop growing.
 	soakTTL = time.Minute
+	// mostIDs is how many bytes the files for ids may take. The ids of a window fit into one file of 1 MiB, which is removed when
+	// the next one is full. So their size rises and falls every few minutes, and its means can't be compared.
+	mostIDs = 2<<20 + 256<<10
 )
 
 // Oncegate runs for a long time between various clients and a cluster in which something
@@ -117,11 +121,16 @@ func measure(g *gate.Gate, state string) sample {
 	}
 	files, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", g.PID()))
 	s.Files = len(files)
-	filepath.WalkDir(state, func(_ string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() {
-			if info, err := d.Info(); err == nil {
-				s.Journal += 512 * info.Sys().(*syscall.Stat_t).Blocks // its length never changes
-			}
+	filepath.WalkDir(state, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return nil
+		}
+		total := &s.Journal
+		if filepath.Ext(path) == ".journal" {
+			total = &s.IDs
+		}
+		if info, err := d.Info(); err == nil {
+			*total += 512 * info.Sys().(*syscall.Stat_t).Blocks // the length of inflight never changes
 		}
 		return nil
 	})
@@ -172,7 +181,17 @@ func growing(all []sample) (wrong []string) {
 			wrong = append(wrong, fmt.Sprintf("%s: not flat, %.1f in tenths 5 to 7, then %.1f", f.name, before, after))
 		}
 	}
+	if most := peakOfIDs(all); most > mostIDs {
+		wrong = append(wrong, fmt.Sprintf("the files for ids have grown to %d KiB, so old ones are not removed", most>>10))
+	}
 	return wrong
+}
+
+func peakOfIDs(all []sample) (most int64) {
+	for _, s := range all {
+		most = max(most, s.IDs)
+	}
+	return most
 }
 
 // describe returns the means of the last three tenths, and of the three before them.
@@ -181,6 +200,7 @@ func describe(all []sample) string {
 	for _, f := range soakFigures {
 		parts = append(parts, fmt.Sprintf("%s %.1f (before: %.1f)", f.name, f.mean(all, 7, 10), f.mean(all, 4, 7)))
 	}
+	parts = append(parts, fmt.Sprintf("at most %d KiB of ids", peakOfIDs(all)>>10))
 	return strings.Join(parts, ", ")
 }
 
