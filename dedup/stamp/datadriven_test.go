@@ -65,14 +65,14 @@ func parse(word string) Record {
 	return r
 }
 
-func (d *dialogue) runFirsts(command string, place Place, link Link, now int64, words []string) string {
+func (d *dialogue) runFirsts(command string, place Place, link Link, words []string) string {
 	var records []Record
 	for _, w := range words {
 		records = append(records, parse(w))
 	}
 	switch {
 	case command == "first":
-		d.firsts.Add(place, link, records, now)
+		d.firsts.Add(place, link, records)
 		return "ok\n"
 	case d.firsts.TakeRetryOf(place, link, records):
 		return "drop\n"
@@ -82,7 +82,7 @@ func (d *dialogue) runFirsts(command string, place Place, link Link, now int64, 
 
 func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 	place := Place{Client: "app", Topic: 1}
-	offset, now := int64(-1), int64(math.MaxInt64)
+	offset := int64(-1)
 	var link Link
 	var words []string
 	for _, a := range td.CmdArgs {
@@ -95,8 +95,6 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 			link = Link(digest(a.Vals[0]))
 		case a.Key == "offset":
 			offset, _ = strconv.ParseInt(a.Vals[0], 10, 64)
-		case a.Key == "now":
-			now, _ = strconv.ParseInt(a.Vals[0], 10, 64)
 		default:
 			td.Fatalf(t, "unknown argument %s", a.Key)
 		}
@@ -118,7 +116,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		return "ok\n"
 	}
 	if td.Cmd == "first" || td.Cmd == "behind" { // see testdata/tunnel.txt
-		return d.runFirsts(td.Cmd, place, link, now, words)
+		return d.runFirsts(td.Cmd, place, link, words)
 	}
 	if td.Cmd == "topic" { // from now on, the topic may be compacted
 		d.topic = words[0]

@@ -1,13 +1,11 @@
 package stamp
 
-import (
-	"math"
-	"slices"
-)
+import "slices"
 
 // A retry can arrive before its first attempt, if that is held up on an older connection. There is no receipt yet, so the retry
-// is stored. The first attempt must then be dropped. It is so old that its client must have seen it fail; see MayBeLate. Its retry
-// has the same timestamp, or one that its library has just renewed. Any other timestamp shows another message.
+// is stored. The first attempt must then be dropped, and that needs the same proof as a receipt of a client that has left early:
+// equal timestamps. A later timestamp proves nothing, since another program may have sent the same message. The age of the first
+// attempt does not help: a program with a long linger.ms, or with event times, also sends old records and exits.
 
 // Firsts makes room when it has maxFirsts records, which take about 5 MiB. One batch can add half as many again.
 const maxFirsts = 32_768
@@ -20,17 +18,10 @@ type placedRecord struct {
 	Record
 }
 
-// withAnyTime is the key for a record whose timestamp may have been renewed.
-func (r placedRecord) withAnyTime() placedRecord {
-	r.Time = math.MinInt64
-	return r
-}
-
 // arrivals counts a record on the newest connection that has brought it.
 type arrivals struct {
-	link   Link
-	latest int64 // the highest of their timestamps
-	count  int32
+	link  Link
+	count int32
 	// taken is how many of them have matched a late record of the connection takenBy. Each older connection counts anew,
 	// since a tunnel may have held several attempts.
 	taken   int32
@@ -48,8 +39,8 @@ func (a arrivals) leftFor(link Link) int32 {
 	return a.count
 }
 
-// Add records that a connection has brought some records. now is in milliseconds.
-func (f *Firsts) Add(at Place, link Link, batch []Record, now int64) {
+// Add records that a connection has brought some records.
+func (f *Firsts) Add(at Place, link Link, batch []Record) {
 	if f.all == nil {
 		f.all = make(map[placedRecord]arrivals)
 	}
@@ -58,16 +49,12 @@ func (f *Firsts) Add(at Place, link Link, batch []Record, now int64) {
 	}
 	for _, r := range batch[:min(len(batch), maxFirsts/2)] {
 		key := placedRecord{at, r}
-		if !MayBeLate(r.Time, now) {
-			key = key.withAnyTime()
-		}
 		a := f.all[key]
 		if a.link < link {
 			a = arrivals{link: link}
 		}
 		if a.link == link {
 			a.count++
-			a.latest = max(a.latest, r.Time)
 		}
 		f.all[key] = a
 	}
@@ -100,11 +87,8 @@ func (f *Firsts) TakeRetryOf(at Place, link Link, batch []Record) bool {
 	needed := make(map[placedRecord]int32)
 	for _, r := range batch {
 		key := placedRecord{at, r}
-		if needed[key] == f.all[key].leftFor(link) {
-			key = key.withAnyTime()
-		}
 		needed[key]++
-		if a := f.all[key]; needed[key] > a.leftFor(link) || a.latest < r.Time {
+		if needed[key] > f.all[key].leftFor(link) {
 			return false
 		}
 	}

@@ -69,7 +69,7 @@ func (s *Step) noteFirsts(p *step.Request) {
 		all := s.cfg.Receipts.DigestsOf(batch)
 		s.lateness.room -= batch.ContentBytes() + len(all)*recordBytes
 		s.cfg.Firsts.with(func(f *stamp.Firsts) {
-			f.Add(p.Stamps[i].Place, link, all, time.Now().UnixMilli())
+			f.Add(p.Stamps[i].Place, link, all)
 			s.cfg.Firsts.newest.Store(max(s.cfg.Firsts.newest.Load(), uint64(link)))
 		})
 	}

@@ -11,9 +11,6 @@ import (
 // longAgo is the timestamp of a message whose client has timed out since.
 var longAgo = Recent - 2000
 
-// renewed stands for a timestamp that a library gives its retry when it sends it.
-const renewed = 0
-
 // A newer connection has written some values, and then "c". Then an older one brings "a" and "b", and ends.
 func TestRequestsThatATunnelHasHeldBack(t *testing.T) {
 	t.Parallel()
@@ -26,8 +23,7 @@ func TestRequestsThatATunnelHasHeldBack(t *testing.T) {
 		"a retry behind earlier ones":        {"xab", longAgo, "xabc"},
 		"the first value has expired":        {"b", longAgo, "bcab"},
 		"another program":                    {"x", longAgo, "xcab"},
-		"a retry with new timestamps":        {"ab", renewed, "abc"},
-		"equal messages of another time":     {"ab", longAgo + 2, "abcab"},
+		"its equal messages":                 {"ab", Recent, "abcab"},
 		"an equal timestamp drops no others": {"a", longAgo, "acb"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -36,9 +32,6 @@ func TestRequestsThatATunnelHasHeldBack(t *testing.T) {
 			older := r.Dial(t)
 			older.Produce(ProduceRequest(9, -1, Plain(1, "z", longAgo)))
 			newer := r.Dial(t)
-			if c.time == renewed { // it must still be new when it arrives, also on a busy machine
-				c.time = time.Now().Add(time.Minute).UnixMilli()
-			}
 			newer.Produce(ProduceRequest(9, -1, Plain(0, c.first, c.time)))
 			newer.Produce(ProduceRequest(9, -1, Plain(0, "c", Recent)))
 			newer.Conn.Close()
