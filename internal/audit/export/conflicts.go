@@ -15,10 +15,11 @@ import (
 
 // Conflicts prints skipped messages beside the stored ones, for a person to read.
 type Conflicts struct {
-	Out               io.Writer
-	Topic             string
-	Identity, Compare *identity.Identity // of the topic's rule
-	Registry          *identity.Registry
+	Out        io.Writer
+	Topic      string
+	Identity   *identity.Identity  // of the topic's rule
+	Comparison identity.Comparison // likewise
+	Registry   *identity.Registry
 }
 
 // Print prints a skipped message, and the stored one with its id. That may be nil.
@@ -41,7 +42,7 @@ func (c *Conflicts) Print(ctx context.Context, skipped, stored *identity.Record,
 }
 
 func (c *Conflicts) printOne(ctx context.Context, w io.Writer, label string, r *identity.Record) error {
-	compared, err := c.describe(ctx, c.Compare, r, (*idtext.Reader).Describe)
+	compared, err := c.describeCompared(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -61,17 +62,33 @@ func (c *Conflicts) Summary(ctx context.Context, r *identity.Record) (string, er
 	if err != nil {
 		return "", err
 	}
-	compared, err := c.describe(ctx, c.Compare, r, (*idtext.Reader).Describe)
+	compared, err := c.describeCompared(ctx, r)
 	if id == "" || compared == "" {
 		return id + compared, err
 	}
 	return id + ", " + compared, err
 }
 
+// describeCompared returns what a record holds in the parts of compare=, or in its kind headers.
+func (c *Conflicts) describeCompared(ctx context.Context, r *identity.Record) (string, error) {
+	if c.Comparison.HasKind() {
+		return strings.Join(idtext.DescribeKind(r), ", "), nil
+	}
+	parts, err := c.Comparison.Parts()
+	if err != nil {
+		return "", err
+	}
+	return c.describe(ctx, parts, r, (*idtext.Reader).Describe)
+}
+
 // valueOf returns a record's value. It is decoded if the rule names a binary format.
 func (c *Conflicts) valueOf(ctx context.Context, r *identity.Record) ([]byte, error) {
+	parts, err := c.Comparison.Parts()
+	if err != nil {
+		return nil, err
+	}
 	for _, format := range []identity.Kind{identity.KindAvro, identity.KindProtobuf} {
-		if len(r.Value) > 0 && (c.Identity.Has(format) || c.Compare.Has(format)) {
+		if len(r.Value) > 0 && (c.Identity.Has(format) || parts.Has(format)) {
 			reader := identity.Reader{Registry: c.Registry, Topic: c.Topic}
 			text, err := reader.ShowValue(ctx, format, r)
 			return []byte(text), err

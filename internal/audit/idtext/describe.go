@@ -69,3 +69,13 @@ func asRead(value string) string {
 	}
 	return asUUID(value)
 }
+
+// DescribeKind returns the name and the value of each header that names a record's kind.
+func DescribeKind(r *identity.Record) (texts []string) {
+	for _, h := range r.Headers {
+		if identity.NamesKind(h.Name) {
+			texts = append(texts, "header:"+printable.Text(string(h.Name))+" "+DescribeBytes(h.Value))
+		}
+	}
+	return texts
+}

@@ -1,6 +1,10 @@
 package scan
 
-import "time"
+import (
+	"time"
+
+	"github.com/oncegate/oncegate/internal/ids/identity"
+)
 
 // maxContents is how many different contents are remembered for one id. Only a wrong id has more. The copies of further
 // contents count as differing, so that no message of its own is called equal.
@@ -12,7 +16,7 @@ type contents struct {
 	window    time.Duration // as in digestCheck
 	fromFirst bool
 	first     digest
-	others    map[uint64]digest // by content
+	others    map[identity.Meaning]digest // by the meanings of their repeats
 }
 
 // begin forgets all copies, and takes the first one of another id.
@@ -25,8 +29,8 @@ func (c *contents) begin(d *digest) {
 func (c *contents) add(d *digest) (equal digest, ok bool) {
 	isKnown := true
 	equal = c.first
-	if d.content != c.first.content {
-		equal, isKnown = c.others[d.content]
+	if !d.meaning.Repeats(c.first.meaning) {
+		equal, isKnown = c.others[d.meaning]
 	}
 	if !isKnown || c.window > 0 && !c.fromFirst {
 		c.remember(d)
@@ -35,12 +39,16 @@ func (c *contents) add(d *digest) (equal digest, ok bool) {
 }
 
 func (c *contents) remember(d *digest) {
-	switch {
-	case d.content == c.first.content:
+	if d.meaning.Repeats(c.first.meaning) {
+		meaning := c.first.meaning // a copy without a kind must not make the next one with it differ
 		c.first = *d
-	case c.others == nil:
-		c.others = map[uint64]digest{d.content: *d}
-	case len(c.others) < maxContents:
-		c.others[d.content] = *d
+		c.first.meaning = meaning
+		return
+	}
+	if c.others == nil {
+		c.others = make(map[identity.Meaning]digest)
+	}
+	if len(c.others) < maxContents {
+		c.others[d.meaning], c.others[d.meaning.WithoutKind()] = *d, *d
 	}
 }

@@ -37,8 +37,9 @@ type Suggestion struct {
 	WithDeadLetter  string   `json:"with_dead_letter"`
 	Identity        string   `json:"identity"`
 	Window          string   `json:"window,omitempty"`  // if the default is too short
-	Compare         string   `json:"compare,omitempty"` // what must be equal in a true repeat
-	Sure            bool     `json:"sure"`              // there are no doubts: all repeats are equal, byte for byte
+	Ignore          string   `json:"ignore,omitempty"`  // what may differ in a true repeat
+	Compare         string   `json:"compare,omitempty"` // what must be equal in one, if ignore= can't say that
+	Sure            bool     `json:"sure"`              // there are no doubts: all repeats equal their originals
 	Doubts          []Remark `json:"doubts"`
 	WithID          int      `json:"with_id"`    // records
 	Duplicates      int      `json:"duplicates"` // that the rule would have skipped
@@ -153,11 +154,14 @@ func (s *Suggestion) write(b *strings.Builder, records int) {
 	if len(s.RepeatsDifferIn) > 0 {
 		fmt.Fprintf(b, "they differ from their originals in: %s\n", fields.Some(s.RepeatsDifferIn))
 	}
+	if s.Ignore != "" && len(s.RepeatsDifferIn) > 0 {
+		b.WriteString("with ignore=, they don't count as conflicts; a message that differs in anything else does\n")
+	}
 	if s.Compare != "" && len(s.RepeatsDifferIn) > 0 {
 		b.WriteString("with compare=, they don't count as conflicts; only a message that differs in a part that compare= names does\n")
 	}
 	if s.Sure {
-		b.WriteString("each of them equals its original, byte for byte\n")
+		b.WriteString("each of them equals its original\n")
 	}
 	section(b, "the sample does not prove that this is an id:", s.Doubts, len(s.Doubts), func(r Remark) string { return "- " + r.Text })
 	fmt.Fprintf(b, "\nto enforce it and keep all that it skips, create the topic %s, and set:\n\n  %s\n", s.deadLetter, Setting(s.WithDeadLetter))

@@ -62,7 +62,10 @@ func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 			options = " window=" + s.Window
 		}
 	}
-	j.addCompare(&s, t)
+	j.addComparison(&s, t)
+	if s.Ignore != "" {
+		options += " ignore=" + s.Ignore
+	}
 	if s.Compare != "" {
 		options += " compare=" + s.Compare
 	}
@@ -77,34 +80,41 @@ func (j *judge) suggestion(t *trial, window time.Duration) Suggestion {
 	return s
 }
 
-// addCompare says what must be equal in a true repeat. That is the whole content, unless a repeat may change some of it.
-func (j *judge) addCompare(s *Suggestion, t *trial) {
+// addComparison says what may differ in a true repeat: what the repeats have changed, and without any repeat, each time that may be
+// one of sending. It prefers ignore=, under which a field that is added later counts.
+func (j *judge) addComparison(s *Suggestion, t *trial) {
 	if t.withContent { // such a rule has no conflicts
 		return
 	}
-	isUntriedTime := func(f *field) bool { return t.repeats == 0 && f.role == roleTime && f.Kind != identity.KindHeader }
-	times := partsOf(j.choose(maxSingles, isUntriedTime, (*field).rank))
 	changing := maps.Clone(t.harmless)
 	for _, f := range t.renewed {
 		changing[f.Part] = fields.InTimes
 	}
-	if !changing.InContent() && len(times) == 0 {
-		s.Compare = fields.Content
+	var untried []string
+	for _, f := range j.all {
+		if t.repeats == 0 && f.role == roleTime && f.Kind != identity.KindHeader && f.distinct > 0 && !f.IsDue() {
+			untried = append(untried, f.Part)
+			changing[f.Part] = fields.InTimes
+		}
+	}
+	if !changing.InContent() {
 		return
 	}
-	steady, err := j.Steady(t.parts(), changing)
-	if err == nil && steady == "" {
+	var err error
+	if s.Ignore = j.Unsteady(identity.Comparison{}, changing); s.Ignore == "" {
+		s.Compare, err = j.Steady(t.parts(), changing)
+	}
+	if err == nil && s.Ignore == "" && s.Compare == "" {
 		err = errors.New("no field beside the id stays the same")
 	}
-	if err != nil {
+	switch {
+	case err != nil:
 		s.lacksCompare = true
 		s.Doubts = append(s.Doubts, Remark{"no_compare", err.Error() + ", so the rule has no compare=, and a repeat with a new time counts as a conflict; " +
 			"if you choose fields yourself, a message that differs only in others counts as a repeat"})
-		return
-	}
-	s.Compare = steady
-	if len(times) > 0 {
-		s.Doubts = append(s.Doubts, Remark{"compared_time", "compare= covers " + fields.Some(times) + "; leave out each time that a true repeat changes, or it counts as a conflict"})
+	case len(untried) > 0:
+		s.Doubts = append(s.Doubts, Remark{"ignored_time", "the rule does not compare " + fields.Some(untried) + ", since a repeat may have a new time; " +
+			"let it compare each time that can tell two messages apart, or the second is lost"})
 	}
 }
 

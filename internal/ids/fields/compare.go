@@ -14,7 +14,7 @@ type Degree uint8
 
 // The degrees, from the least.
 const (
-	Equal   Degree = iota // in record key, value and headers, byte for byte
+	Equal   Degree = iota // in record key, value and headers. JSON counts by its parsed value
 	InTimes               // they differ only in times and traces
 	InMore
 )
@@ -24,7 +24,8 @@ type Differences map[string]Degree
 
 // Compare returns how much two rows differ, and adds the parts to found.
 func (t *Table) Compare(a, b *Row, found Differences) Degree {
-	if a.Content == b.Content && a.headers == b.headers {
+	hasOneContent := a.meaning == b.meaning
+	if hasOneContent && a.headers == b.headers {
 		return Equal
 	}
 	highest, inContent := InTimes, false
@@ -44,7 +45,7 @@ func (t *Table) Compare(a, b *Row, found Differences) Degree {
 		}
 		c := t.Columns[differing.column()]
 		inContent = inContent || c.Kind != identity.KindHeader
-		if c.IsContainer() {
+		if c.IsContainer() || hasOneContent && isField(c.Part) {
 			continue
 		}
 		degree := InMore
@@ -59,7 +60,7 @@ func (t *Table) Compare(a, b *Row, found Differences) Degree {
 			found[name] = max(found[name], degree)
 		}
 	}
-	if a.rest != b.rest || a.Content != b.Content && !inContent {
+	if a.restOfHeaders != b.restOfHeaders || !hasOneContent && (a.rest != b.rest || !inContent) {
 		return InMore
 	}
 	return highest

@@ -33,7 +33,7 @@ func (t *Table) Lookalikes(twins []*Column) int {
 		if !ok {
 			continue
 		}
-		sum := r.rest + r.Scope
+		sum := r.rest + r.restOfHeaders + r.Scope
 		for _, cell := range r.cells {
 			if !ignored[cell.column()] {
 				sum = (sum + uint64(cell)) * 0x9e3779b97f4a7c15

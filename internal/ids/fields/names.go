@@ -76,3 +76,6 @@ func (t *Table) IsTime(c *Column) bool {
 	seconds := t.byPart[message+".1"]
 	return seconds != nil && seconds.Shape() == Time
 }
+
+// IsDue reports whether a column often holds a time that is still to come, such as a due date. That is no time of sending.
+func (c *Column) IsDue() bool { return c.ahead*10 > c.Rows }

@@ -1,6 +1,8 @@
 package fields
 
 import (
+	"bytes"
+	"context"
 	"iter"
 	"regexp"
 	"slices"
@@ -8,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
@@ -111,6 +114,17 @@ func (c *Census) Add(id []byte, o Outline) {
 				c.paths[key]++
 			}
 		}
+	}
+}
+
+// See is Add for a record. It does nothing for one without an id, or if the Schema Registry fails.
+func (c *Census) See(ctx context.Context, reader *identity.Reader, id []byte, r *identity.Record) {
+	if len(id) == 0 || c.IsFull() || c.messages[xxhash.Sum64(id)] {
+		return
+	}
+	id = bytes.Clone(id) // it may lie in the reader's buffer
+	if outline, err := OutlineOf(ctx, reader, r); err == nil {
+		c.Add(id, outline)
 	}
 }
 

@@ -1,7 +1,6 @@
 package fields
 
 import (
-	"bytes"
 	"context"
 	"slices"
 	"strings"
@@ -17,9 +16,9 @@ import (
 
 // Outline is a record with digests instead of its content.
 type Outline struct {
-	pieces []piece
-	empty  []unique.Handle[string] // the fields without a value, such as null
-	value  uint64
+	pieces     []piece
+	empty      []unique.Handle[string] // the fields without a value, such as null
+	key, value uint64                  // the value by its meaning
 	// hasRest says that its pieces don't cover its value.
 	hasRest bool
 }
@@ -29,6 +28,7 @@ type piece struct {
 	digest uint64
 	size   int32
 	noise  noise
+	typ    valueType
 }
 
 // outlineLimits reach much further than those for ids: an amount may be in an order's tenth item.
@@ -36,12 +36,12 @@ var outlineLimits = identity.Limits{Candidates: 2000, Depth: 16, Items: 2000, By
 
 // OutlineOf returns a record's outline. An error is that of the Schema Registry; the value then counts as one piece.
 func OutlineOf(ctx context.Context, reader *identity.Reader, r *identity.Record) (Outline, error) {
-	o := Outline{value: digest(r.Value), hasRest: true}
-	add := func(part string, value []byte, n noise) {
-		o.pieces = append(o.pieces, piece{unique.Make(part), digest(value), int32(len(value)), n})
+	o := Outline{key: digest(r.Key), value: reader.ContentOf(&identity.Record{Value: r.Value}), hasRest: true}
+	add := func(part string, value []byte, n noise, typ valueType) {
+		o.pieces = append(o.pieces, piece{unique.Make(part), digest(value), int32(len(value)), n, typ})
 	}
 	for _, h := range r.Headers { // not from the candidates, since an empty header can be a mark
-		add("header:"+printable.Text(string(h.Name)), h.Value, noiseOfHeader(h, r.Timestamp))
+		add("header:"+printable.Text(string(h.Name)), h.Value, noiseOfHeader(h, r.Timestamp), typeText)
 	}
 	parts, omitted, err := reader.List(ctx, r, outlineLimits)
 	var alone Table
@@ -58,10 +58,10 @@ func OutlineOf(ctx context.Context, reader *identity.Reader, r *identity.Record)
 		switch {
 		case text == nil:
 			value = p.Value
-		case typ == typeNumber && !bytes.ContainsAny(text, "eE"): // 12.50 is 12.5
-			value = bytes.TrimSuffix(bytes.TrimRight(text, "0"), []byte("."))
+		case p.Kind == identity.KindJSON && typ != typeText: // 12.50 is 12.5
+			value, typ = identity.AppendExact(nil, text), typeNumber
 		}
-		add(p.Part, value, alone.noiseOf(c, text))
+		add(p.Part, value, alone.noiseOf(c, text), typ)
 		o.hasRest = !isField(p.Part)
 	}
 	for _, omission := range omitted {

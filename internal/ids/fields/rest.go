@@ -38,10 +38,7 @@ func list(parts []identity.Candidate) listing {
 	return l
 }
 
-func (t *Table) restOf(e *identity.Record, parts []identity.Candidate, listed listing) (sum uint64) {
-	if listed["record-key"] == 0 {
-		sum = digest(e.Key)
-	}
+func (t *Table) restOfHeaders(e *identity.Record, listed listing) (sum uint64) {
 	for i, h := range e.Headers {
 		name := string(h.Name)
 		// Of several headers with one name, only the last is a candidate.
@@ -49,6 +46,13 @@ func (t *Table) restOf(e *identity.Record, parts []identity.Candidate, listed li
 		if !isCandidate && !t.Deliveries.Has(name) && !namesTrace(Words(name), identity.KindHeader) {
 			sum += digest(h.Name, h.Value)
 		}
+	}
+	return sum
+}
+
+func restOfContent(e *identity.Record, parts []identity.Candidate, listed listing) (sum uint64) {
+	if listed["record-key"] == 0 {
+		sum = digest(e.Key)
 	}
 	format := identity.KindContent
 	if len(parts) > 0 {

@@ -5,6 +5,7 @@ import (
 	"math"
 	"regexp"
 	"strconv"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -87,6 +88,19 @@ func isDistant(text []byte, recordTime int64) bool {
 		}
 	}
 	return err == nil
+}
+
+// isAhead reports whether a time is more than a day after a record's timestamp. A day covers all time zones.
+func isAhead(text []byte, recordTime int64) bool {
+	limit := time.UnixMilli(recordTime).Add(24 * time.Hour)
+	if day, err := time.Parse(time.DateOnly, string(text[:min(len(text), len(time.DateOnly))])); err == nil {
+		return day.After(limit)
+	}
+	seconds, err := strconv.ParseFloat(string(text), 64)
+	for err == nil && seconds > 1e10 { // it has a smaller unit
+		seconds /= 1000
+	}
+	return err == nil && seconds > float64(limit.Unix())
 }
 
 func shapeOfText(text []byte) Shape {

@@ -64,6 +64,23 @@ func (t *Table) Steady(id []string, differing Differences) (string, error) {
 	return strings.Join(chosen, "+"), nil
 }
 
+// Unsteady returns a value for a rule's option ignore=: the traces in the value, and the times in differing. That is safer than
+// Steady, since a field that is added later counts. It returns "" if there are none, if ignore= can't name them all, or if
+// differing has any other field.
+func (t *Table) Unsteady(c identity.Comparison, differing Differences) string {
+	var parts []string
+	for _, column := range t.Columns {
+		switch part := column.Part; {
+		case column.Kind == identity.KindHeader, !column.IsTrace() && !t.differs(column, differing):
+		case !column.IsTrace() && !t.IsTime(column), t.NameOf(part) != part, arrayOf(part) != "":
+			return ""
+		default:
+			parts = append(parts, part)
+		}
+	}
+	return IgnoreFor(c, parts)
+}
+
 // differs reports whether a column is among some differences. The seconds of a time are if its nanoseconds are.
 func (t *Table) differs(c *Column, all Differences) bool {
 	if _, is := all[c.Part]; is || !t.IsTime(c) {

@@ -25,6 +25,7 @@ type Table struct {
 	Columns []*Column
 	Memory  int64 // the approximate number of bytes in use
 
+	reader  identity.Reader
 	byPart  map[string]*Column
 	omitted map[identity.Omission]int // in how many rows
 	common  map[string]bool           // see isCommon; nil after a change
@@ -38,9 +39,11 @@ type Row struct {
 	Scope     uint64
 	Tombstone bool
 
-	cells   []Cell // sorted
-	rest    uint64 // a digest of all that no cell has
-	headers uint64 // a digest of all headers, whatever their order
+	cells         []Cell // sorted
+	meaning       uint64 // of record key and value; see identity.Meaning
+	rest          uint64 // a digest of all in these that no cell has
+	restOfHeaders uint64 // likewise
+	headers       uint64 // a digest of all headers, whatever their order
 }
 
 // Cell is a column's number in 16 bits, and then the digest of its value.
@@ -73,6 +76,7 @@ type Column struct {
 	last    float64
 	rises   int
 	distant int // numbers that look like times, but are not close to their record's timestamp
+	ahead   int // times that are well after their record's timestamp
 	shapes  [shapeCount]int
 
 	namesTrace, namesTime, namesID bool
@@ -103,11 +107,13 @@ func (t *Table) Add(record *identity.Record, parts []identity.Candidate, omitted
 	}
 	listed := list(parts)
 	r := Row{
-		Content:   digest(record.Key, record.Value),
-		Scope:     t.scopeOf(record),
-		Tombstone: record.Value == nil,
-		cells:     make([]Cell, 0, len(parts)),
-		rest:      t.restOf(record, parts, listed),
+		Content:       digest(record.Key, record.Value),
+		Scope:         t.scopeOf(record),
+		Tombstone:     record.Value == nil,
+		cells:         make([]Cell, 0, len(parts)),
+		meaning:       t.reader.ContentOf(record),
+		rest:          restOfContent(record, parts, listed),
+		restOfHeaders: t.restOfHeaders(record, listed),
 	}
 	for _, h := range record.Headers {
 		r.headers += digest(h.Name, h.Value)
@@ -119,7 +125,11 @@ func (t *Table) Add(record *identity.Record, parts []identity.Candidate, omitted
 		}
 		c := t.columnFor(p)
 		if c == nil {
-			r.rest += digest([]byte(p.Part), p.Value)
+			rest := &r.rest
+			if p.Kind == identity.KindHeader {
+				rest = &r.restOfHeaders
+			}
+			*rest += digest([]byte(p.Part), p.Value)
 			continue
 		}
 		c.observe(p, listed[p.Part] == parent, record)
@@ -175,6 +185,9 @@ func (c *Column) observe(p *identity.Candidate, hasFields bool, record *identity
 	c.shapes[shape]++
 	if shape == Time && isDistant(text, record.Timestamp) {
 		c.distant++
+	}
+	if shape == Time && isAhead(text, record.Timestamp) {
+		c.ahead++
 	}
 	if len(text) > 0 && bytes.Equal(text, record.Key) {
 		c.Keys++

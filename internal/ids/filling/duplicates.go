@@ -27,6 +27,7 @@ func (r *round) noteDuplicates(ctx context.Context, c *refill.Chunk) error {
 	if r.isIdle || r.isFirstLook {
 		lastLook -= pace.IdlePause
 	}
+	r.compareKinds(ctx, c)
 	id, mayBeConflict := c.Duplicate(r.Terms, lastLook)
 	if id == nil {
 		return nil

@@ -125,7 +125,7 @@ func (r *Reader) avroScalar(t *avroType) (empty bool) {
 		r.out = binary.AppendVarint(append(r.out, tagInteger), n)
 	case t.kind == avroEnum:
 		r.out = appendSized(r.out, tagText, t.symbols[n])
-	case t.decimal && r.byValue && 0 < len(b) && len(b) <= maxExactDecimal:
+	case t.decimal && r.readsMeaning() && 0 < len(b) && len(b) <= maxExactDecimal:
 		r.out = appendExactDecimal(r.out, b, t.scale)
 	case t.decimal:
 		for len(b) > 1 && (b[0] == 0 && b[1] < 0x80 || b[0] == 0xff && b[1] >= 0x80) { // bytes that only repeat the sign

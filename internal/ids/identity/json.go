@@ -49,12 +49,26 @@ func isEmptyJSON(text []byte) bool {
 // jsonValue appends the value at i, which is known to be valid. It returns the value's end, or
 // tooDeep or notFinite.
 func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
+	return r.jsonValueWithout(b, i, depth, 0)
+}
+
+// jsonValueWithout is jsonValue without the ignored fields. on are those paths of r.ignored that lead through the value.
+func (r *Reader) jsonValueWithout(b []byte, i, depth int, on set) (end int) {
 	if depth == MaxFieldDepth && (b[i] == '[' || b[i] == '{') {
 		return tooDeep
 	}
 	switch b[i] {
 	case '"':
 		end = skipString(b, i)
+		if on != 0 { // as for an id, a path may lead into a string
+			if inner := innerDocument(b[i+1 : end-1]); inner != nil {
+				r.out = append(r.out, tagInner)
+				if failure := r.jsonValueWithout(inner, 0, depth, on); failure < 0 {
+					return failure
+				}
+				return end
+			}
+		}
 		r.out = append(r.out, tagText)
 		start := r.open()
 		r.out = appendUnquoted(r.out, b[i+1:end-1])
@@ -62,11 +76,19 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 		return end
 	case '[':
 		r.out = append(r.out, tagArray)
-		for i = skipSpace(b, i+1); b[i] != ']'; i = skipSeparator(b, i) {
-			i = r.jsonValue(b, i, depth+1)
+		i = skipSpace(b, i+1)
+		for index := 0; b[i] != ']'; index++ {
+			next := numbered(r.ignoredPaths(), on, depth, index)
+			if endingAt(r.ignoredPaths(), next, depth+1) != 0 {
+				r.out = append(r.out, tagNull) // the items behind it keep their places
+				i = skipValue(b, i)
+			} else {
+				i = r.jsonValueWithout(b, i, depth+1, next)
+			}
 			if i < 0 {
 				return i
 			}
+			i = skipSeparator(b, i)
 		}
 	case '{':
 		r.out = append(r.out, tagObject)
@@ -75,7 +97,12 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 			m := member{start: len(r.out)}
 			i = skipSeparator(b, r.jsonValue(b, i, depth+1))
 			m.value = len(r.out)
-			i = r.jsonValue(b, i, depth+1)
+			next := named(r.ignoredPaths(), on, depth, r.out[m.start+textAt:])
+			if endingAt(r.ignoredPaths(), next, depth+1) != 0 {
+				r.out, i = r.out[:m.start], skipValue(b, i)
+				continue
+			}
+			i = r.jsonValueWithout(b, i, depth+1, next)
 			if i < 0 {
 				return i
 			}
@@ -98,8 +125,8 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 			return notFinite
 		}
 		r.out = append(r.out, tagNumber)
-		if r.byValue {
-			r.out = appendExact(r.out, b[i:end])
+		if r.readsMeaning() {
+			r.out = AppendExact(r.out, b[i:end])
 		} else {
 			r.out = append(r.out, b[i:end]...)
 		}
@@ -108,6 +135,22 @@ func (r *Reader) jsonValue(b []byte, i, depth int) (end int) {
 	}
 	r.out = append(r.out, tagEnd)
 	return i + 1
+}
+
+// textAt is where the characters of an appended string begin, after its tag and its length.
+const textAt = 5
+
+func (r *Reader) ignoredPaths() []path {
+	if r.ignored == nil {
+		return nil
+	}
+	return r.ignored.json
+}
+
+// skipValue skips a value that is known to be valid.
+func skipValue(b []byte, i int) int {
+	s := jsonScanner{b: b}
+	return s.value(i, 0, 0)
 }
 
 // skipSeparator skips a comma or a colon if there is one, and the spaces around it.

@@ -10,6 +10,9 @@ import (
 type members struct {
 	all   []member
 	spare []byte
+	// foldsCase keeps the order of JSON members whose names differ only in their case. A decoder that ignores case, as Go's
+	// does, takes the last of them.
+	foldsCase bool
 }
 
 // member says where a member's name and value lie in the id.
@@ -21,6 +24,9 @@ func (m *members) sort(id []byte, first int) {
 	all := m.all[first:]
 	m.all = m.all[:first]
 	byName := func(a, b member) int { return bytes.Compare(id[a.start:a.value], id[b.start:b.value]) }
+	if m.foldsCase {
+		byName = func(a, b member) int { return compareFolded(id[a.start+textAt:a.value], id[b.start+textAt:b.value]) }
+	}
 	if slices.IsSortedFunc(all, byName) {
 		return
 	}

@@ -2,23 +2,15 @@ package identity
 
 import (
 	"bytes"
-	"context"
 	"math/big"
 	"strconv"
 )
 
-// ReadByValue reads the parts that a rule names with compare=, with each number in one form: 12.5, 12.50 and 1.25e1 give
-// the same bytes. No number is rounded, and a string is never a number. It is for the tools. The proxy compares numbers as
-// they are written, since its digests are stored.
-func (r *Reader) ReadByValue(ctx context.Context, compare *Identity, rec *Record) (Compared, error) {
-	r.byValue = true
-	got, err := r.ReadWith(ctx, nil, compare, rec)
-	r.byValue = false
-	return got.Compared, err
-}
+// For a Meaning, each number has one form: 12.5, 12.50 and 1.25e1 give the same bytes. No number is rounded, and a string is never
+// a number.
 
-// appendExact appends a valid JSON number as its sign, its digits without zeros at either end, and a power of ten.
-func appendExact(to, number []byte) []byte {
+// AppendExact appends a valid JSON number as its sign, its digits without zeros at either end, and a power of ten.
+func AppendExact(to, number []byte) []byte {
 	mantissa, power := number, int64(0)
 	if e := bytes.IndexAny(number, "eE"); e >= 0 {
 		var err error
@@ -54,7 +46,7 @@ const maxExactDecimal = 512
 func appendExactDecimal(to, unscaled []byte, scale int64) []byte {
 	number := append(fromTwosComplement(unscaled).Append(nil, 10), 'e')
 	number = strconv.AppendInt(number, -scale, 10)
-	to = appendExact(append(to, tagNumber), number)
+	to = AppendExact(append(to, tagNumber), number)
 	return append(to, tagEnd)
 }
 

@@ -1,7 +1,8 @@
 // Package originals reads the stored records of which others are repeats. An id's entry has the partition and the offset.
 //
 // Fetch reads some of them, and little else. A Finder builds on it for writes, which need only digests (finder.go). It remembers
-// those of each batch that it has read (cache.go). The core plan decides on sizes and times.
+// those of each batch that it has read (cache.go). The core plan decides on sizes and times. A SecondLook uses a Finder to
+// tell repeats from conflicts where digests can't.
 package originals
 
 import (

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // RuleTopic is one of a rule's topics. The rule is named by its topics and its identity.
@@ -24,9 +26,9 @@ type Skip struct {
 type Sample struct {
 	RuleTopic
 	TopicID    [16]byte
-	Identity   string // of the rule, as it was then
-	Compare    string // likewise
-	IsObserved bool   // the records were stored all the same
+	Identity   string              // of the rule, as it was then
+	Comparison identity.Comparison // likewise
+	IsObserved bool                // the records were stored all the same
 	Batch      []byte
 	Skips      []Skip
 }

@@ -19,7 +19,7 @@ var (
 		Level:  MayBeLost,
 		Ends:   CauseIsGone,
 		Cause:  OfRepeats,
-		Help:   "[Put each back, or dismiss it](../skipped.md#open-conflicts). Every Oncegate with the rule says this, until the last decision",
+		Help:   "[Put each back, or dismiss it](../skipped.md#open-conflicts). The field `detail` names the parts in which they differ. Every Oncegate with the rule says this, until the last decision",
 	})
 	ConflictsUncounted = aboutMissing.declare(Kind{
 		Text:   "a rule's open conflicts are not counted, so a skipped message may be missing unnoticed",

@@ -6,41 +6,54 @@ package conflicts
 
 import (
 	"context"
-	"maps"
+	"slices"
 
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
-// Finding counts the sampled conflicts of one topic.
+// Finding counts the sampled conflicts of one topic, since its rule has had its current comparison.
 type Finding struct {
-	Retimed   int // they differ from the stored message only in times and traces
-	Different int // they differ in more
-	Unread    int // the stored message could not be read
+	Comparison identity.Comparison
+	Groups     fields.Groups
+	Unread     int // the stored message could not be read
 	// Steady is a value for compare= under which the retimed ones are no conflicts. It may be empty.
 	Steady string
-
-	parts fields.Differences
 }
 
-// OnlyRetimed reports whether the conflicts look like repeats with a new time.
-func (f Finding) OnlyRetimed() bool { return f.Different == 0 && f.Retimed > f.Unread }
+// LooksHarmless reports whether the conflicts look like repeats with a new time. A rule that only observes reads no original, so
+// it also counts repeats that only have other bytes.
+func (f Finding) LooksHarmless() bool {
+	isReal := func(g fields.Group) bool { return len(g.Parts) > 0 && !g.IsRetimed }
+	return !slices.ContainsFunc(f.Groups, isReal) && f.Groups.Count() > f.Unread
+}
 
-// Parts returns the headers and fields that differ, for use in a sentence. It names times and traces only if
-// nothing else differs.
-func (f Finding) Parts() string {
-	if f.Different > 0 {
-		return fields.Some(f.parts.Parts(fields.InMore))
+// Advice is fields.Groups.Advice.
+func (f Finding) Advice() []string { return f.Groups.Advice(f.Comparison, f.Steady) }
+
+// parts returns the parts of all groups, sorted.
+func (f Finding) parts() (all []string) {
+	for _, g := range f.Groups {
+		all = append(all, g.Parts...)
 	}
-	return fields.Some(f.parts.Parts(fields.InTimes))
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // with returns the finding with the conflicts of a sample added.
 func (f Finding) with(ctx context.Context, e *examination) Finding {
-	table := fields.Table{Census: e.census} // has a stored message, and then its conflict
+	if f.Comparison != e.Comparison {
+		f = Finding{Comparison: e.Comparison}
+	}
+	table := fields.Table{Census: e.census} // has the retimed ones, and their originals
 	for _, p := range e.pairs {
-		if p.original == nil {
+		d, isCompared := e.differenceOf(ctx, p)
+		if !isCompared {
 			f.Unread++
+			continue
+		}
+		f.Groups = f.Groups.With(d)
+		if !d.IsRetimed {
 			continue
 		}
 		for _, r := range []*identity.Record{p.original, p.skipped} {
@@ -48,21 +61,31 @@ func (f Finding) with(ctx context.Context, e *examination) Finding {
 			table.Add(r, parts, omitted...)
 		}
 	}
-	parts := make(fields.Differences)
-	maps.Copy(parts, f.parts)
-	for i := 0; i+1 < len(table.Rows); i += 2 {
-		switch table.Compare(&table.Rows[i], &table.Rows[i+1], parts) {
-		case fields.InMore:
-			f.Different++
-		case fields.InTimes:
-			f.Retimed++
+	times := make(fields.Differences)
+	for _, g := range f.Groups {
+		for _, part := range g.Parts {
+			if g.IsRetimed {
+				times[part] = fields.InTimes
+			}
 		}
 	}
-	if len(f.parts) < maxParts {
-		f.parts = parts
-	}
 	if len(table.Rows) > 0 {
-		f.Steady, _ = table.Steady(e.id.Parts(), parts) // if the fields don't fit, the user has to choose
+		f.Steady, _ = table.Steady(e.id.Parts(), times) // if the fields don't fit, the user has to choose
 	}
 	return f
+}
+
+func (e *examination) differenceOf(ctx context.Context, p *pair) (d fields.Difference, isCompared bool) {
+	if p.original == nil {
+		return d, false
+	}
+	original, err := fields.ComparedOf(ctx, &e.reader, e.Comparison, p.original)
+	if err != nil {
+		return d, false
+	}
+	skipped, err := fields.ComparedOf(ctx, &e.reader, e.Comparison, p.skipped)
+	if err != nil || !original.Meaning.IsKnown() || !skipped.Meaning.IsKnown() {
+		return d, false
+	}
+	return e.census.Difference(e.Comparison, &original, &skipped), true
 }

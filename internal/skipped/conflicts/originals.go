@@ -229,10 +229,7 @@ func (e *examination) match(ctx context.Context, batch *records.Batch, i int, wa
 		}
 	}
 	if e.needsUsualFields() {
-		id = bytes.Clone(id) // the reader uses its buffer again
-		if outline, err := fields.OutlineOf(ctx, &e.reader, &r); err == nil {
-			e.census.Add(id, outline)
-		}
+		e.census.See(ctx, &e.reader, id, &r)
 	}
 	return true
 }

@@ -22,8 +22,8 @@ type Repeats struct {
 
 // with returns the counts with the repeats of a sample added.
 func (r Repeats) with(ctx context.Context, e *examination) Repeats {
-	if r.Compare != e.Compare {
-		r = Repeats{Compare: e.Compare}
+	if r.Compare != e.Comparison.Compare {
+		r = Repeats{Compare: e.Comparison.Compare}
 	}
 	r.Marks = slices.Clone(r.Marks) // the page may be reading them
 	for _, p := range e.pairs {

@@ -105,7 +105,12 @@ func (s *Study) run(ctx context.Context, samples *counts.Samples, add func(conte
 
 func (s *Study) addConflicts(ctx context.Context, e *examination) {
 	e.readOriginals(ctx)
-	found := s.Of(e.RuleTopic).with(ctx, e)
+	before := s.Of(e.RuleTopic)
+	found := before.with(ctx, e)
+	// A wrong id gives ever new parts, and must not fill the log.
+	if parts := found.parts(); len(parts) > 0 && len(before.parts()) < maxParts && !slices.Equal(parts, before.parts()) {
+		s.Log.Info("conflicts were compared with their originals", zap.String("topic", e.Topic), zap.Stringer("detail", found.Groups))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conflicts[e.RuleTopic] = found

@@ -1,8 +1,10 @@
 package deadletter
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -19,8 +21,9 @@ type Decision struct {
 	// IsInferred says that the topic has a message that is equal under the rule. Otherwise, Stored means that this very letter
 	// was put back.
 	IsInferred bool
-	// Identity and Compare are the canonical texts of the rule under which it was made.
-	Identity, Compare string
+	// Identity and Comparison are those of the rule under which it was made.
+	Identity   string
+	Comparison identity.Comparison
 }
 
 // Outcome is the value of a decision's last header.
@@ -57,15 +60,50 @@ var decisionHeaders = [...]string{
 func (d *Decision) Message(partition int32, now time.Time) Message {
 	r := d.wrapWith(&copiedHeaders)
 	r.Timestamp = now.UnixMilli()
+	compare, inferred := d.comparisonHeaders()
 	values := [len(decisionHeaders)]string{
 		fmt.Sprint(d.LetterOffset),
 		d.Identity,
-		d.Compare,
-		strconv.FormatBool(d.IsInferred),
+		compare,
+		inferred,
 		string(d.Outcome),
 	}
 	r.Headers = appendHeaders(r.Headers, decisionHeaders[:], values[:])
 	return Message{r, partition}
+}
+
+// A decision under the default comparison names it "content", so that earlier releases obey it. But to them, that is without the
+// kind, and their restore closes a conflict that differs in nothing else. So where the kind has counted, the decision says so.
+const (
+	withKind = " with kind" // ends the header that says whether it is inferred
+	except   = identity.Content + " except "
+)
+
+func (d *Decision) comparisonHeaders() (compare, inferred string) {
+	compare, inferred = cmp.Or(d.Comparison.Compare, identity.Content), strconv.FormatBool(d.IsInferred)
+	switch {
+	case d.Comparison.Ignore != "":
+		compare = except + d.Comparison.Ignore
+	case d.Comparison.HasKind() && identity.HasKindHeader(&d.Record):
+		inferred += withKind
+	}
+	return compare, inferred
+}
+
+// setComparison undoes comparisonHeaders.
+func (d *Decision) setComparison(compare, inferred string) {
+	inferred, hasKind := strings.CutSuffix(inferred, withKind)
+	d.IsInferred = inferred == "true"
+	switch ignored, isExcept := strings.CutPrefix(compare, except); {
+	case isExcept:
+		d.Comparison.Ignore = ignored
+	case compare != identity.Content:
+		d.Comparison.Compare = compare
+	case hasKind:
+	case d.IsInferred && !identity.HasKindHeader(&d.Record): // it equals a message of any kind, so the default finds the same
+	default:
+		d.Comparison.Compare = compare
+	}
 }
 
 // UnwrapDecision is Unwrap for a decision. An outcome that this release does not know makes none.
@@ -78,11 +116,10 @@ func UnwrapDecision(r identity.Record) (d Decision, ok bool) {
 	d = Decision{
 		LetterOffset: offset,
 		Identity:     string(added[1].Value),
-		Compare:      string(added[2].Value),
-		IsInferred:   string(added[3].Value) == "true",
 		Outcome:      Outcome(added[4].Value),
 	}
 	d.Letter, ok = unwrapWith(r, &copiedHeaders)
+	d.setComparison(string(added[2].Value), string(added[3].Value))
 	isKnown := d.Outcome == Stored || d.Outcome == Dismissed || d.Outcome == Reopened
 	return d, ok && isKnown && err == nil
 }

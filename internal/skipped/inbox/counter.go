@@ -3,10 +3,12 @@ package inbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"sync/atomic"
 
+	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
 
@@ -19,6 +21,20 @@ type Count struct {
 	ledger.Tally
 	TopicID [16]byte       `json:"topic_id"`
 	Trails  []ledger.Trail `json:"trails"` // by partition
+	// Groups say in what a sample of them differ from their originals, as far as these could be read.
+	Groups fields.Groups `json:"groups"`
+}
+
+// Differences returns a sentence about the groups, without its full stop, or "" if there are none.
+func (c *Count) Differences() string {
+	switch compared := c.Groups.Count(); {
+	case compared == 0:
+		return ""
+	case compared == c.Open:
+		return "Of these, " + c.Groups.String()
+	default:
+		return fmt.Sprintf("Of %d that were compared with their originals, %s", compared, c.Groups)
+	}
 }
 
 // Number returns how many are open, for a sentence.
@@ -42,9 +58,10 @@ type Counter struct {
 
 	// These belong to whichever counter has the group's turn.
 	book
-	topicID [16]byte
-	trails  []ledger.Trail
-	next    map[int32]int64 // by partition: the ledger has got all before this offset in its current pass
+	topicID     [16]byte
+	trails      []ledger.Trail
+	next        map[int32]int64 // by partition: the ledger has got all before this offset in its current pass
+	differences differences
 }
 
 // Resume offers an earlier count. If that has read further, the counter begins anew, and leaves out the true repeats that it has read.
@@ -53,7 +70,7 @@ func (c *Counter) Resume(earlier Count) { c.resumeAt.Store(&earlier) }
 func (c *Counter) begin(earlier Count) {
 	c.book = newBook(c.rule, maxRecords)
 	c.topicID, c.trails = earlier.TopicID, cloneTrails(earlier.Trails)
-	c.next = make(map[int32]int64)
+	c.next, c.differences = make(map[int32]int64), differences{}
 }
 
 // catchUp takes the trails that save a reading: those from Resume, and for a new counter those of any other.
@@ -121,7 +138,8 @@ func (c *Counter) Count(ctx context.Context) (Count, error) {
 		letters.brokers.MarkStale(letters.name)
 		return Count{}, err
 	}
-	return Count{c.ledger.Tally(), id, cloneTrails(c.trails)}, nil
+	tally := c.ledger.Tally()
+	return Count{tally, id, cloneTrails(c.trails), c.groupsOf(ctx, logs, &tally)}, nil
 }
 
 // follow forgets what the topic no longer has.

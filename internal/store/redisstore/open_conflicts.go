@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// OpenConflicts is the entry "oncegate:open:RULE", in which the Oncegates with a rule share the count of its open conflicts.
-// Package inbox says what it holds. Earlier releases ignore it.
+// OpenConflicts is the entry "oncegate:conflicts:RULE", in which the Oncegates with a rule share the count of its open conflicts.
+// Package inbox says what it holds. Earlier releases have "oncegate:open:RULE" instead, whose count is blind to kinds.
 type OpenConflicts struct {
 	store *Store // a *backend would show the types of go-redis to the compiler; see Store
 	name  string
@@ -17,7 +17,7 @@ const openConflictsTTL = 8 * 24 * time.Hour
 
 // OpenConflictsOf returns the entry for the digest of a rule.
 func OpenConflictsOf(store *Store, rule string) OpenConflicts {
-	return OpenConflicts{store, prefix + "open:" + rule}
+	return OpenConflicts{store, prefix + "conflicts:" + rule}
 }
 
 // Get implements inbox.Store.

@@ -74,15 +74,15 @@ func (j *job) writeLetters() error {
 	return j.writeDueLetters()
 }
 
-// awaitsReadBack reports whether the letters of a rival's last turn wait until its slot is read back (read_back.go). Its content
-// differs from the claim's, but if it reaches the broker first, it is the original. No broker or receipt can answer its retry: it
-// does not have the client's producer id, and all its records have ids.
+// awaitsReadBack reports whether a rival's letters wait until its slot is read back (read_back.go). Its digests differ from the
+// claim's, but it may mean the same, and if it reaches the broker first, it is the original. No broker or receipt can answer its
+// retry: it does not have the client's producer id, and a further turn follows, or all its records have ids.
 func (j *job) awaitsReadBack() bool {
 	kb, c := j.kb, j.kb.Verdict.Claim
 	if kb.Identity.Compare == "" || c == nil || j.deadLetters.ownsSlot || j.store.IsShared() {
 		return false
 	}
-	return j.isLastTurn() && !c.Borrowed() && len(kb.WithoutID) == 0 && !j.cfg.Keys.HasOneContent(kb)
+	return !c.Borrowed() && (!j.isLastTurn() || len(kb.WithoutID) == 0) && !j.cfg.Keys.HasOneContent(kb)
 }
 
 // writeDueLetters writes the letters that the verdict still needs.

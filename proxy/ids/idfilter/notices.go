@@ -24,7 +24,7 @@ type reporter struct {
 // It is called for each batch with conflicts, so each result is a constant.
 func conflictAdvice(rule *idtable.Rule) string {
 	const (
-		addCompare    = "if they are repeats that only have a new time or schema, name the other fields with compare="
+		addOption     = "if they are repeats that only have a new time, name it with ignore=, or the other fields with compare="
 		narrowCompare = "if they are repeats, remove the parts that change from compare="
 		link          = " (" + notice.SkippedGuide + ")"
 		observed      = "'oncegate check kafka' names the fields in which they differ: "
@@ -35,13 +35,13 @@ func conflictAdvice(rule *idtable.Rule) string {
 	var without, with string // for a rule without compare=, and one with it
 	switch {
 	case rule.Observe:
-		without, with = observed+addCompare+link, observed+narrowCompare+link
+		without, with = observed+addOption+link, observed+narrowCompare+link
 	case rule.RejectConflicts:
-		without, with = addCompare+rejected, narrowCompare+rejected
+		without, with = addOption+rejected, narrowCompare+rejected
 	case !rule.HasLetters():
-		without, with = addCompare+keepThem, narrowCompare+keepThem
+		without, with = addOption+keepThem, narrowCompare+keepThem
 	default:
-		without, with = addCompare+"; otherwise "+restore, restore
+		without, with = addOption+"; otherwise "+restore, restore
 	}
 	if rule.Compare == "" {
 		return without

@@ -18,7 +18,14 @@ import (
 // verdict.
 func (j *job) noteAcknowledged(offset int64) error {
 	mayDiffer, mayBeReordered := j.doubtsAboutSlot()
-	if !mayDiffer && !mayBeReordered {
+	hasOtherKind := false
+	if mayDiffer || j.mayHoldOtherBatch() {
+		var err error
+		if hasOtherKind, err = j.lookAtSlot(offset); err != nil {
+			return err
+		}
+	}
+	if !mayDiffer && !mayBeReordered && !hasOtherKind {
 		j.noteStored(offset)
 		return nil
 	}
@@ -43,7 +50,7 @@ func (j *job) noteAcknowledged(offset int64) error {
 	if diff.isReordered {
 		offset = step.UnknownOffset
 	}
-	if diff.hasConflict { // a rival was first, so the next verdict compares the batch with what that has stored
+	if diff.hasConflict || hasOtherKind { // a rival was first, so the next verdict compares the batch with what that has stored
 		j.foundFull = true
 		j.w.PassSlot(slot.Partition, stampOf(slot), int32(len(logged)))
 		j.cfg.Keys.NoteSlotRecords(j.kb, logged, offset)
@@ -103,6 +110,13 @@ func (j *job) doubtsAboutSlot() (mayDiffer, mayBeReordered bool) {
 	}
 	// Asking the store takes a round trip. Dead letters need that anyway.
 	return (j.deadLetters.ownsSlot || kb.Rule.KeepsOnlyConflicts() || j.mayHaveBeenFull()) && j.askAboutRivals()(kb.Records[v.Write[0]].Key), false
+}
+
+// mayHoldOtherBatch reports whether a table in memory has let two batches write all ids of the verdict's slot. Their digests may be
+// equal, and their kinds not.
+func (j *job) mayHoldOtherBatch() bool {
+	v := &j.kb.Verdict
+	return v.Sure && len(v.Write) == len(v.Claim.Records()) && !j.store.IsShared() && !j.cfg.Keys.HasOneBatch(j.kb)
 }
 
 // mayHaveBeenFull reports whether the last write may have met a full slot. Kafka shows that by a log append time, which some

@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/produceerr"
 	"github.com/oncegate/oncegate/dedup/sequence"
+	"github.com/oncegate/oncegate/internal/ids/originals"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -119,11 +120,12 @@ func (j *job) succeed() {
 	j.report.countDeleted(kb, isWritten) // only now, since repeatedSuccess may have learnt where the log starts
 }
 
-// conflicts says of each record whether it is skipped although it may differ from its original. It returns nil if none is.
+// conflicts says of each record whether it is skipped although it may differ from the original that the core has named. It returns
+// nil if none is.
 func (j *job) conflicts() (all []bool) {
 	kb := j.kb
 	for r := range kb.Verdict.Repeats() {
-		if !r.Conflicts && !j.deadLetters.isMarked[r.Index] {
+		if !r.Conflicts && !j.deadLetters.isMarked[r.Index] && kb.LikenessOf(r.Index) != originals.RepeatOfCopy {
 			continue
 		}
 		if all == nil {

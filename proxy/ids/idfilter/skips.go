@@ -106,7 +106,7 @@ func (rep *reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[key
 	}
 	to.Offer(raw, func() counts.Sample {
 		name := of.Rule.Name()
-		s := counts.Sample{TopicID: of.TopicID, Identity: name.Kind + name.Rest, Compare: of.Rule.Compare, IsObserved: of.Rule.Observe}
+		s := counts.Sample{TopicID: of.TopicID, Identity: name.Kind + name.Rest, Comparison: of.Rule.Comparison(), IsObserved: of.Rule.Observe}
 		s.Rule, s.Topic = rep.cfg.Stats.Rules.Of(name).Name, of.Topic
 		for r := range skipped {
 			if r.Conflicts == conflicts {

@@ -33,7 +33,7 @@ func (s *Step) prepare(jobs []*job) {
 	}
 	var broker *ask.Broker
 	for _, j := range jobs {
-		if j.missingForReplays() != nil { // the others must not wait for that reading
+		if j.mustReadForReplays() { // the others must not wait for that reading
 			continue
 		}
 		j.propose()
@@ -120,7 +120,7 @@ func (j *job) decide() error {
 		if err := j.prepareReplays(j); err != nil {
 			return err
 		}
-		if err := j.supplyOriginals(j.missingForReplays); err != nil {
+		if err := j.compareForReplays(); err != nil {
 			return err
 		}
 	}
@@ -204,16 +204,14 @@ func (j *job) carryOut() (isOver bool, err error) {
 	case kb.Missing == keys.LacksSlot: // the client's producer id can't be used
 		kb.ReusesProducerID, kb.LookedUp = false, false
 		return false, nil
-	case v.Refusal != nil: // but first check that the other content is really stored
-		needsVerdict, err := j.checkPendingConflicts()
-		if needsVerdict || err != nil {
-			return false, err
-		}
-		j.rejectConflicts(v.Refusal.Records, " (conflict=reject)")
-		return true, nil
+	case v.Refusal != nil:
+		return j.carryOutRefusal()
 	}
-	if unknown := j.uncomparedExact(); unknown != nil {
-		j.rejectConflicts(unknown, ", or its original can't be read any more (conflict=reject)")
+	if err := j.lookAtSkipped(); err != nil {
+		return false, err
+	}
+	if refused := j.refusedRepeats(); refused != nil {
+		j.rejectConflicts(refused, ", or its original can't be read any more (conflict=reject)")
 		return true, nil
 	}
 	j.report.noticeSequenceLag(kb)

@@ -70,6 +70,7 @@ type Lookup struct {
 	UnusedSlots []keys.Slot
 
 	originals     map[storedCopy]originals.Original // see NoteOriginals
+	likenesses    []originals.Likeness              // see NoteLikeness; nil for none
 	withoutDigest undigested
 	unresolved    []*keys.Claim // those whose slots have not shown all that they hold; see unresolved.go
 	filledIn      uint64        // see WaitOf
@@ -88,6 +89,8 @@ type Decision struct {
 	Counted        []bool // for each record, whether an earlier turn has counted it as stored; nil if none has
 	// Raced says why records are stored again that MarkReplays has not returned.
 	Raced []replay.Cause
+	// HasSparedConflicts says that a record would be stored again for its last value, if it were not to be refused.
+	HasSparedConflicts bool
 
 	replay      *replay.Findings       // nil if the batch has no RecordKeys
 	hasSent     bool                   // see NoteSending

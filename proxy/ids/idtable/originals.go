@@ -57,3 +57,43 @@ func (k *Keys) HasOneOrder(kb *Batch) bool {
 	defer k.mu.Unlock()
 	return kb.Verdict.Claim.HasOneOrder()
 }
+
+// HasOneBatch is keys.Claim.HasOneBatch for the batch's verdict, under the lock.
+func (k *Keys) HasOneBatch(kb *Batch) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return kb.Verdict.Claim.HasOneBatch()
+}
+
+// Refuses is keys.Table.Refuses for a batch whose ids are looked up, under the lock.
+func (k *Keys) Refuses(kb *Batch) *keys.Refusal {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return kb.Table.Refuses(kb.Records)
+}
+
+// Copies returns the places of an id's stored records, if the ids are in memory. A shared store has only one for each id.
+func (k *Keys) Copies(id keys.Key) []keys.Place {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.enforced.Copies(id)
+}
+
+// LikenessOf returns what a second look has found for record i.
+func (kb *Batch) LikenessOf(i int) originals.Likeness {
+	if kb.likenesses == nil {
+		return originals.ByDigest
+	}
+	return kb.likenesses[i]
+}
+
+// NoteLikeness records how record i compares with its stored original. That holds for all later turns.
+func (kb *Batch) NoteLikeness(i int, l originals.Likeness) {
+	if l == originals.ByDigest {
+		return
+	}
+	if kb.likenesses == nil {
+		kb.likenesses = make([]originals.Likeness, len(kb.Records))
+	}
+	kb.likenesses[i] = l
+}

@@ -40,8 +40,10 @@ type Rule struct {
 	// RejectMissing refuses a record without an id. Otherwise it is stored.
 	RejectMissing bool
 	// Compare names the parts in which a conflict differs from the stored record, in the canonical text of an
-	// identity. If it is empty, record key and value are compared.
+	// identity. If it is empty, record key, value and kind are compared.
 	Compare string
+	// Ignore names the parts in which a repeat may differ, likewise. It needs an empty Compare.
+	Ignore string
 	// Precaution is "on" or "off". If it is empty, the precaution for replays holds on compacted topics.
 	Precaution string
 	// OnCompacted enforces the rule on a compacted topic even if its identity is no real id.
@@ -60,12 +62,17 @@ const (
 // Schema Registry.
 func (r *Rule) Identity(topic [16]byte) records.Identity {
 	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
-	id.Compare, id.Exact = r.Compare, r.RejectConflicts
+	id.Compare, id.Exact, id.Comparison = r.Compare, r.RejectConflicts, r.Comparison()
 	if r.KeepsConflicts && r.Compare == "" { // otherwise only 16 bits are compared, and none after a restart
 		id.Compare = identity.Content
 	}
 	id.Parts, id.OnCompacted = r.Parts, r.OnCompacted
 	return id
+}
+
+// Comparison returns what must be equal in a repeat.
+func (r *Rule) Comparison() identity.Comparison {
+	return identity.Comparison{Compare: r.Compare, Ignore: r.Ignore}
 }
 
 // KeepsOnlyConflicts reports whether the rule's letters go to Oncegate's own topics.
@@ -142,6 +149,9 @@ func sum(all []Rule, window time.Duration) uint32 {
 		}
 		if r.Compare != "" {
 			texts[i] += fmt.Sprintf("{compare %q}", r.Compare)
+		}
+		if r.Ignore != "" {
+			texts[i] += fmt.Sprintf("{ignore %q}", r.Ignore)
 		}
 		if r.Precaution != "" {
 			texts[i] += "{precaution " + r.Precaution + "}"

@@ -128,7 +128,7 @@ func (k *Keys) RepeatOf(kb *Batch, i int) keys.Repeat {
 	if !stored { // the id is forgotten already
 		at = keys.Place{Partition: kb.Producer.Partition, Offset: unknownOffset}
 	}
-	return keys.Repeat{Index: i, Original: at, Conflicts: r.Differs(at)}
+	return keys.Repeat{Index: i, Original: at, Conflicts: kb.LikenessOf(i).Conflicts(r.Differs(at))}
 }
 
 // Claims returns the claims in memory in which ids are pending. It is for tests.

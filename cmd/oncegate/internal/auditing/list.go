@@ -41,9 +41,9 @@ func (f *auditFlags) compareAsTheRule(stderr io.Writer) {
 	rule, err := ruleOf(f.env, f.topic)
 	switch {
 	case err != nil:
-		fmt.Fprintf(stderr, "oncegate audit: the topic's rule is not used, so record key and value are compared: %v\n", err)
+		fmt.Fprintf(stderr, "oncegate audit: the topic's rule is not used, so record key, value and kind are compared: %v\n", err)
 	case rule != nil:
-		f.options.Compare = rule.Compare
+		f.options.Comparison = rule.Comparison()
 	}
 }
 

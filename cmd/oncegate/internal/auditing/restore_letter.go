@@ -22,7 +22,7 @@ func (f *restoreFlags) parseLetter(text string) error {
 
 func (f *restoreFlags) decides() bool { return f.letters != nil || f.closeStored }
 
-// mode returns the flag that needs the rule's compare=, or nothing.
+// mode returns the flag that needs the rule's comparison, or nothing.
 func (f *restoreFlags) mode() string {
 	switch {
 	case f.letters != nil:

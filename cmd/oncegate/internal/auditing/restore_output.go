@@ -9,6 +9,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/audit/export"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/printable"
 )
 
@@ -128,7 +129,6 @@ func (f *restoreFlags) printCounts(stdout io.Writer, r restore.Result) {
 	} else {
 		line("skipped, since their id is stored", r.Known)
 	}
-	line("of these with an equal number in another form, such as 12.5 and 12.50, which only the proxy counts as a conflict", r.Respelt)
 	line("of these sent after a restored message with their record key (if they were part of a replay, check that key)", r.Overtaken)
 	line("skipped, since the topic is compacted and their record key may have a later message", r.Outdated)
 	line("skipped, since they were dismissed, or stored before", r.Settled)
@@ -153,6 +153,9 @@ func (f *restoreFlags) would(done string) string {
 func (f *restoreFlags) printConflict(ctx context.Context, printer *export.Conflicts, c *restore.Conflict) error {
 	if err := printer.Print(ctx, &c.Record, c.Stored, c.At, c.StoredAt); err != nil {
 		return err
+	}
+	if len(c.DifferIn) > 0 {
+		fmt.Fprintf(printer.Out, "  They differ in %s.\n", fields.Some(c.DifferIn))
 	}
 	_, err := fmt.Fprintln(printer.Out, c.Advice(string(f.restoreCommand())))
 	return err

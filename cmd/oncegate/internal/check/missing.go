@@ -99,8 +99,8 @@ func (c *checker) checkRecent(ctx context.Context, s *skipped, isCounted bool) {
 	}
 	since := s.since.UTC().Format("2006-01-02T15:04Z")
 	do := c.conflictsCommand(s.rule, s.topic) + " shows them, and how to put each back or dismiss it"
-	if s.rule.Compare == "" {
-		do = "they may be repeats with a new time: name what must be equal with compare= in the rule. Then " + do
+	if !s.rule.DefinesConflicts() {
+		do = "they may be repeats with a new time: name that with ignore= in the rule. Then " + do
 	}
 	hasLost, err := c.checkSampled(ctx, s)
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/config"
-	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 // This file compares the recent dead letters with their topic. The proxy marks nearly each conflict, but not one whose original
@@ -66,7 +65,7 @@ func (c *checker) conflictsSurvey(ctx context.Context, s *skipped) (*restore.Sur
 		return nil, err
 	}
 	req.Since = s.since
-	s.survey = restore.NewSurvey(req.Comparing(cmp.Or(s.rule.Compare, identity.Content)), s.history.index, nil)
+	s.survey = restore.NewSurvey(req.Comparing(s.rule.Comparison()), s.history.index, nil)
 	return s.survey, nil
 }
 

@@ -26,11 +26,13 @@ IDENTITY is one of these parts, or several joined by +:
   timestamp          the producer's time, only together with another part
 
 observe stores every message, and counts the repeats. enforce skips them, and tells
-the producer that they are stored. A message with a known id, but another record key
-or value, is a conflict. It is kept in the topic oncegate-skipped.TOPIC until you decide.
+the producer that they are stored. A message with a known id, but another record key,
+value or kind, is a conflict. It is kept in the topic oncegate-skipped.TOPIC until you
+decide. JSON counts by its parsed value. The kind is in a header such as eventType.
 
   window=7d          how long an id is known (default: IDEMPOTENCY_WINDOW, 24h)
-  compare=PARTS      what must be equal in a repeat; otherwise it is a conflict
+  ignore=PARTS       what may differ in a repeat, such as json:sent_at
+  compare=PARTS      or: all that must be equal in a repeat
   dead-letter=TOPIC  keep conflicts in that topic instead, and all repeats, too
   conflict=reject    refuse a conflict, instead of keeping it
   conflict=drop      skip conflicts like repeats; none waits for a decision

@@ -40,5 +40,5 @@ func TestOpenConflictsAreCountedUnderTheCurrentRule(t *testing.T) {
 			return open == step.open && (state.Verdict.Level == notice.MayBeLost) == (open > 0)
 		})
 	}
-	store.Await(t, "one for each rule", "eval", `return #redis.call('KEYS', 'oncegate:open:*') >= 2 and 'one for each rule' or ''`, 0)
+	store.Await(t, "one for each rule", "eval", `return #redis.call('KEYS', 'oncegate:conflicts:*') >= 2 and 'one for each rule' or ''`, 0)
 }

@@ -3,7 +3,6 @@
 package find
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/oncegate/oncegate/internal/audit/idtext"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
 
@@ -95,19 +95,18 @@ func newSearch(req restore.Request, commands Commands) (s *search, err error) {
 	s = &search{commands: commands, stories: make(map[string]*Story), recent: make(map[*Story]int)}
 	s.Topic, s.Sees = newReach(req.Topic), SeesNone
 	s.Identity, s.Since = req.By.Parts, idtext.Time(req.Since.UnixMilli())
+	var comparison identity.Comparison
 	if req.Rule != nil {
-		s.Compare, s.canRestore = req.Rule.Compare, req.Rule.Parts == req.By.Parts
+		comparison, s.canRestore = req.Rule.Comparison, req.Rule.Parts == req.By.Parts
 	}
-	if s.Compare == identity.Content {
-		s.Compare = ""
-	}
-	s.req = req.Comparing(cmp.Or(s.Compare, identity.Content))
+	s.Compare, s.Ignore = comparison.Compare, comparison.Ignore
+	s.req = req.Comparing(comparison)
 	s.typed = req.IDs.Typed
 	req.IDs.Loosen()
 	for _, id := range req.IDs.Typed {
 		s.stories[id] = newStory(id)
 	}
-	s.compare, err = identity.Of(s.req.By.Compare)
+	s.compare, err = comparison.Parts()
 	return s, err
 }
 
@@ -246,7 +245,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 	if err := s.describe(ctx, &one.Message, &l.Record); err != nil {
 		return err
 	}
-	one.judge(v, s.Identity, audit.Place{Partition: l.FirstPartition, Offset: l.FirstOffset}, story.Stored)
+	one.judge(v, s.req.By, audit.Place{Partition: l.FirstPartition, Offset: l.FirstOffset}, story.Stored)
 	one.Marks = s.marksOf(one, story.Stored)
 	one.Text = one.explain(v, s.Identity)
 	story.Letters = append(story.Letters, one)
@@ -255,8 +254,8 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 
 // judge sets a letter's kind, and compares it with the copies of its id under by. first is where it says that its
 // original is.
-func (l *Letter) judge(v restore.Verdict, by string, first audit.Place, copies []*Copy) {
-	l.DifferIn, l.Respelt = []string{}, []string{}
+func (l *Letter) judge(v restore.Verdict, by *records.Identity, first audit.Place, copies []*Copy) {
+	l.DifferIn = []string{}
 	switch v {
 	case restore.Expired, restore.Untraceable:
 		l.Kind = TooOld
@@ -276,20 +275,20 @@ func (l *Letter) judge(v restore.Verdict, by string, first audit.Place, copies [
 		isOriginal := c.Place == first || first.Offset < 0 && c.Partition == first.Partition && l.Original == nil
 		if isOriginal {
 			l.Original = &c.Place
-			l.DifferIn, l.Respelt = l.digests.against(c.digests)
+			l.DifferIn = fields.ExactDifference(by.Comparison, &c.read, &l.read).Parts
 		}
-		if v == restore.Stored && (l.StoredAt == nil || isOriginal) && l.digests.equal(c.digests) {
+		if v == restore.Stored && (l.StoredAt == nil || isOriginal) && l.read.Meaning.Repeats(c.read.Meaning) {
 			l.StoredAt = &c.Place
 		}
 	}
 	l.Kind = Conflict
 	switch {
 	case v != restore.Stored:
-	case len(l.DifferIn) == 0 && (!l.Marked || len(l.Respelt) > 0):
+	case len(l.DifferIn) == 0 && !l.Marked:
 		l.Kind = Repeat
 	case exact != nil:
 		l.StoredAt = exact
-	case identityOf(l.Rule) != by, l.Original != nil && len(l.DifferIn) == 0:
+	case identityOf(l.Rule) != by.Parts, l.Original != nil && len(l.DifferIn) == 0:
 		// The proxy has used another id or other parts than this search, so an equal copy proves nothing.
 		l.Kind, l.StoredAt = Unknown, nil
 	}

@@ -13,7 +13,8 @@ type Report struct {
 	Found    bool     `json:"found"` // all ids
 	Error    string   `json:"error"` // why the search is not complete; may be empty
 	Identity string   `json:"identity"`
-	Compare  string   `json:"compare"` // empty if record key and value are compared
+	Compare  string   `json:"compare"` // empty if record key, value and kind are compared
+	Ignore   string   `json:"ignore"`
 	Since    *string  `json:"since"`
 	IDs      []*Story `json:"ids"`
 	Topic    *Reach   `json:"topic"`
@@ -96,12 +97,11 @@ type Message struct {
 	RecordKey *string            `json:"record_key"`
 	Compared  map[string]*string `json:"compared"` // what it holds in each part of compare=
 
-	shown   []string // the compared parts and the record key, for a person
-	padded  string   // see idtext.Match
-	id      string   // exact
-	whole   uint64   // a digest of record key, value and headers
-	digests digests
-	outline fields.Outline
+	shown  []string // the compared parts and the record key, for a person
+	padded string   // see idtext.Match
+	id     string   // exact
+	whole  uint64   // a digest of record key, value and headers
+	read   fields.Compared
 }
 
 // Copy is a message of the topic.
@@ -119,12 +119,10 @@ type Letter struct {
 	StoredAt *audit.Place `json:"stored_at"` // of a copy that equals it; nil if there is none
 	DifferIn []string     `json:"differ_in"` // the compared parts in which it differs from its original
 	// Marks are the other parts in which a repeat differs, beyond times, traces and random ids.
-	Marks []string `json:"uncompared_differ_in"`
-	// Respelt are the compared parts in which only a number is written in another way.
-	Respelt []string `json:"equal_numbers_in"`
-	Marked  bool     `json:"marked"` // the proxy has counted it as a conflict
-	Rule    string   `json:"rule"`   // that has skipped it
-	IsOpen  bool     `json:"open"`
+	Marks  []string `json:"uncompared_differ_in"`
+	Marked bool     `json:"marked"` // the proxy has counted it as a conflict
+	Rule   string   `json:"rule"`   // that has skipped it
+	IsOpen bool     `json:"open"`
 	// Decided is the outcome of the decision that covers it, or empty.
 	Decided ledger.Outcome `json:"decided"`
 }

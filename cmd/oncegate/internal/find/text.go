@@ -74,8 +74,8 @@ func (r *Report) writeStory(b *strings.Builder, s *Story) {
 		fmt.Fprintf(b, "An open conflict is in the topic already. This closes it, and stores no message:\n  %s\n", s.closing)
 	}
 	switch {
-	case len(s.restorable) > 0 && r.Compare == "":
-		b.WriteString("A repeat with a new time looks the same. To tell them apart, name the parts that must be equal with compare= in the rule, and search again.\n")
+	case len(s.restorable) > 0 && r.Compare == "" && r.Ignore == "":
+		b.WriteString("A repeat with a new time looks the same. If a true repeat has one, name that time with ignore= in the rule, and search again.\n")
 	case s.OriginalLost:
 		fmt.Fprintf(b, "Other messages may be missing, too. docs/skipped.md#a-log-that-went-back has the way back. It begins with:\n  %s\n", printable.Text(s.wayBack))
 	case len(s.Waiting) > 0:
@@ -164,7 +164,7 @@ func (l *Letter) explain(v restore.Verdict, by string) string {
 	case v == restore.Stored && l.Kind == Unknown && skippedBy != by:
 		return fmt.Sprintf("%s by its %s; a stored copy equals it in the compared parts, but may be another message, so search by that id", takenFor, skippedBy)
 	case v == restore.Stored && l.Kind == Unknown:
-		return fmt.Sprintf("%s, but it equals %s in the parts that are compared now; it is a repeat only if compare= is right", takenFor, nameOf(l.Original))
+		return fmt.Sprintf("%s, but it equals %s in the parts that are compared now; it is a repeat only if this rule compares all that matters", takenFor, nameOf(l.Original))
 	case v == restore.Stored && l.Kind == Conflict && len(l.DifferIn) == 0:
 		return takenFor + "; it is in the topic now, as " + nameOf(l.StoredAt)
 	case l.Kind == TooOld:
@@ -175,8 +175,6 @@ func (l *Letter) explain(v restore.Verdict, by string) string {
 		return "not compared, since its original or its partition may be gone, or its value can't be read; " + takenFor
 	case len(l.Marks) > 0:
 		return fmt.Sprintf("repeat of %s by the rule, but it differs in %s", nameOf(l.StoredAt), fields.Some(l.Marks))
-	case l.Kind == Repeat && len(l.Respelt) > 0:
-		return fmt.Sprintf("repeat of %s: %s has an equal number in another form, which only the proxy counts as a conflict", nameOf(l.StoredAt), fields.Some(l.Respelt))
 	case l.Kind == Repeat:
 		return "repeat of " + nameOf(l.StoredAt)
 	case v == restore.Stored:

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
 
@@ -14,22 +15,23 @@ type message struct {
 	id      [2]uint64 // a digest; zero if it has none
 	plainID [2]uint64 // the id under By that it would have without againHeader
 	content uint64    // a digest of record key, value and headers; zero if only conflicts are put back
-	// compared is a digest of its id under the topic's rule, and of the parts that the rule names with compare=. It is zero if
-	// there is no such rule, or if the message has no id or can't be compared.
-	compared  [2]uint64
-	spelling  uint64 // like compared, but with numbers as they are written
-	values    uint64 // a digest of the compared parts alone
-	recordKey string
-	timestamp int64
-	isOld     bool           // a letter from before the window, which the user has not named
-	isNamed   bool           // a letter whose id the user has named
-	isMarked  bool           // a letter whose header says that it differs from its original
-	isPlain   bool           // a letter that equals its original; see Sieve. Only its record key is set
-	isLost    bool           // a letter whose original Kafka has lost
-	sent      int64          // the earlier of a letter's own timestamp and that in the dead-letter topic
-	skipped   int64          // a letter's Time
-	decided   ledger.Outcome // of the decision that covers a letter; may be empty
-	partition int32          // where a letter is put back
+	// compared is a digest of its id under the topic's rule, and of its meaning. It is zero if there is no such rule, or if the
+	// message has no id or can't be compared.
+	compared [2]uint64
+	// withoutKind is the compared of a letter that has no kind header, and repeats this message; see identity.Meaning.Repeats.
+	withoutKind [2]uint64
+	meaning     identity.Meaning
+	recordKey   string
+	timestamp   int64
+	isOld       bool           // a letter from before the window, which the user has not named
+	isNamed     bool           // a letter whose id the user has named
+	isMarked    bool           // a letter whose header says that it differs from its original
+	isPlain     bool           // a letter that equals its original; see Sieve. Only its record key is set
+	isLost      bool           // a letter whose original Kafka has lost
+	sent        int64          // the earlier of a letter's own timestamp and that in the dead-letter topic
+	skipped     int64          // a letter's Time
+	decided     ledger.Outcome // of the decision that covers a letter; may be empty
+	partition   int32          // where a letter is put back
 	// While a loss is repaired, an open conflict must not take the place of its original. Nor is a repeat missing whose original
 	// has merely expired.
 	isOpen, repeatsExpired bool
@@ -77,13 +79,12 @@ type chooser struct {
 	tombstonesSince int64
 
 	isStored    map[[2]uint64]bool
-	hasFirst    map[[2]uint64]bool // by the rule's id
-	hasPlace    map[place]bool     // of the first copies
-	stayedOut   map[[2]uint64]bool // the ids of the outdated letters
-	hasMarked   map[[2]uint64]bool // the ids of the named letters that are marked
-	hasEqual    map[uint64]bool    // by content
-	hasCompared map[[2]uint64]bool // see message.compared
-	hasSpelling map[uint64]bool
+	hasFirst    map[[2]uint64]bool  // by the rule's id
+	hasPlace    map[place]bool      // of the first copies
+	stayedOut   map[[2]uint64]bool  // the ids of the outdated letters
+	hasMarked   map[[2]uint64]bool  // the ids of the named letters that are marked
+	hasEqual    map[uint64]bool     // by content
+	hasCompared map[[2]uint64]bool  // see message.compared
 	sentAt      map[[2]uint64]int64 // of the first marked letter, by message.compared
 	earliest    map[uint64]int64    // the lowest timestamp of the messages with a letter's id, by the half of message.compared that is from that id
 	rows        map[string]*row     // by record key, if the topic is compacted
@@ -106,7 +107,6 @@ func newChooser(compacted, byContent bool) *chooser {
 		hasMarked:   make(map[[2]uint64]bool),
 		hasEqual:    make(map[uint64]bool),
 		hasCompared: make(map[[2]uint64]bool),
-		hasSpelling: make(map[uint64]bool),
 		sentAt:      make(map[[2]uint64]int64),
 		originals:   newOriginals(compacted, 0),
 		earliest:    make(map[uint64]int64),
@@ -121,7 +121,6 @@ func (c *chooser) clone() *chooser {
 	twin.stayedOut = maps.Clone(c.stayedOut)
 	twin.hasEqual = maps.Clone(c.hasEqual)
 	twin.hasCompared = maps.Clone(c.hasCompared)
-	twin.hasSpelling = maps.Clone(c.hasSpelling)
 	twin.rows = make(map[string]*row, len(c.rows))
 	for key, r := range c.rows {
 		twin.rows[key] = new(*r)
@@ -141,7 +140,6 @@ func (c *chooser) expect(m message) {
 	}
 	if m.isComparable() {
 		c.hasCompared[m.compared] = false
-		c.hasSpelling[m.spelling] = false
 	}
 	if c.compacted {
 		c.rows[m.recordKey] = &row{last: message{timestamp: math.MinInt64}}
@@ -185,12 +183,7 @@ func (c *chooser) stored(m message) {
 	if _, expected := c.hasEqual[m.content]; expected {
 		c.hasEqual[m.content] = true
 	}
-	if _, expected := c.hasCompared[m.compared]; expected {
-		c.hasCompared[m.compared] = true
-	}
-	if _, expected := c.hasSpelling[m.spelling]; expected {
-		c.hasSpelling[m.spelling] = true
-	}
+	c.noteRepeated(m)
 	c.originals.stored(m)
 	for _, id := range m.ruleIDs {
 		if _, expected := c.hasFirst[id]; expected {
@@ -203,6 +196,18 @@ func (c *chooser) stored(m message) {
 	}
 	if r := c.rows[m.recordKey]; r != nil {
 		r.last = m
+	}
+}
+
+// noteRepeated marks the expected letters that repeat a message which the topic has, or gets.
+func (c *chooser) noteRepeated(m message) {
+	for _, compared := range [...][2]uint64{m.compared, m.withoutKind} {
+		if _, expected := c.hasCompared[compared]; expected {
+			c.hasCompared[compared] = true
+		}
+		if _, expected := c.isStored[compared]; expected && c.onlyConflicts { // then it is their id
+			c.isStored[compared] = true
+		}
 	}
 }
 
@@ -294,7 +299,7 @@ func (c *chooser) take(m message) {
 	}
 	if m.isComparable() {
 		c.hasCompared[m.compared] = true
-		c.hasSpelling[m.spelling] = true
+		c.noteRepeated(m)
 	}
 }
 
@@ -346,11 +351,6 @@ func (c *chooser) hasOriginal(m message) bool {
 		return c.hasPlace[m.at]
 	}
 	return c.hasFirstCopy(m) && c.originals.keeps(m)
-}
-
-// isRespelt reports whether a letter equals another message only because numbers are compared by their value.
-func (c *chooser) isRespelt(m message) bool {
-	return c.hasCompared[m.compared] && !c.hasSpelling[m.spelling]
 }
 
 // hasFirstCopy reports whether the topic still has the message because of which a letter was left out. A letter that an

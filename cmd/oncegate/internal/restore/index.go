@@ -2,6 +2,7 @@ package restore
 
 import (
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 )
 
@@ -14,9 +15,9 @@ type Index struct {
 
 // indexed is what an Index knows of one topic's letters.
 type indexed struct {
-	marked            stretches
-	earliest          int64  // the lowest timestamp of the other letters
-	identity, compare string // of the last decision; empty if there is none
+	marked       stretches
+	earliest     int64           // the lowest timestamp of the other letters
+	decidedUnder *config.KeyRule // the rule of the last decision; nil if there is none
 }
 
 // NewIndex returns an empty index.
@@ -42,8 +43,8 @@ func (x *Index) AddLetter(l *deadletter.Letter, at audit.Place) {
 func (x *Index) AddDecision(d *deadletter.Decision, at audit.Place) {
 	one := x.of(d.Topic)
 	one.marked.addPlace(at)
-	if ruleOf(d.Identity, d.Compare) != nil {
-		one.identity, one.compare = d.Identity, d.Compare
+	if rule := ruleOf(d); rule != nil {
+		one.decidedUnder = rule
 	}
 }
 

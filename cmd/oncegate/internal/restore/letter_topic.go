@@ -66,10 +66,10 @@ func (t *letterTopic) readDecisions(ctx context.Context, req Request) error {
 		return err
 	}
 	rule := req.Inbox
-	if last := t.index.of(req.Topic.Name); rule == nil && last.identity != "" { // a dismissal must also hold in a shell that lacks the rule
-		decided := ruleOf(last.identity, last.compare)
+	if last := t.index.of(req.Topic.Name).decidedUnder; rule == nil && last != nil { // a dismissal must also hold in a shell that lacks the rule
+		decided := *last
 		decided.Window, decided.Deliveries = req.Window, req.By.Deliveries
-		rule = req.inboxRule(*decided)
+		rule = req.inboxRule(decided)
 	}
 	if rule != nil {
 		t.box, err = inbox.Read(ctx, rule, marked)
@@ -78,9 +78,9 @@ func (t *letterTopic) readDecisions(ctx context.Context, req Request) error {
 }
 
 // ruleOf returns the rule that a decision names, or nil if this release can't read it.
-func ruleOf(identity, compare string) *config.KeyRule {
-	r := &config.KeyRule{By: "parts", Parts: identity, Compare: compare}
-	if r.ID() == nil || r.Compared() == nil {
+func ruleOf(d *deadletter.Decision) *config.KeyRule {
+	r := &config.KeyRule{By: "parts", Parts: d.Identity, Compare: d.Comparison.Compare, Ignore: d.Comparison.Ignore}
+	if _, err := d.Comparison.Comparer(); err != nil || r.ID() == nil {
 		return nil
 	}
 	return r

@@ -12,7 +12,6 @@ type Result struct {
 	WithoutID   int   // those of them that have no id
 	Replacing   int   // those of Restored whose originals Kafka has lost
 	Known       int   // the topic or an earlier letter has their id
-	Respelt     int   // those of Known that the proxy takes for conflicts, since a number is written in another way
 	Different   int   // those of Known that equal no message in the topic
 	Undecided   int   // those of Different that a rule with the request's own identity has left out
 	Overtaken   int   // those of Known that came after a letter which is put back for their record key, on a compacted topic
@@ -99,9 +98,6 @@ func (r *Result) addLeftOut(req Request, c *chooser, chosen Verdict, l *Letter, 
 		fallthrough
 	case Again:
 		r.Known++
-		if c.isRespelt(m) {
-			r.Respelt++
-		}
 		if c.differs(m) {
 			r.Different++
 			if identityOf(l.Rule) == req.By.Parts {

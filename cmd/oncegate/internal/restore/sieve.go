@@ -70,13 +70,11 @@ func (s *Sieve) add(l *Letter, m message) {
 		s.partitions[l.FirstPartition] = true
 		s.first, s.last = min(s.first, l.sent()), max(s.last, l.Time, l.Timestamp)
 	}
-	s.waiting = append(s.waiting, sifted{letter: l.At, digest: exactDigest(m)})
+	s.waiting = append(s.waiting, sifted{letter: l.At, digest: shortDigest(m.compared)})
 }
 
-// exactDigest returns a digest of a message's id and compared parts, as they are written.
-func exactDigest(m message) uint64 {
-	return maphash.Comparable(seed, [...]uint64{m.compared[0], m.compared[1], m.spelling})
-}
+// shortDigest saves half the memory of a message.compared.
+func shortDigest(compared [2]uint64) uint64 { return maphash.Comparable(seed, compared) }
 
 // Sift compares the letters that wait.
 func (s *Sieve) Sift(ctx context.Context) error {
@@ -94,7 +92,8 @@ func (s *Sieve) Sift(ctx context.Context) error {
 		}
 		read, err := s.digests.read(ctx, all)
 		for _, m := range read {
-			s.noteStored(exactDigest(m))
+			s.noteStored(shortDigest(m.compared))
+			s.noteStored(shortDigest(m.withoutKind))
 		}
 		return err
 	})

@@ -157,8 +157,12 @@ func (cp *comparison) show(ctx context.Context, c *chooser, letters *shown) (apa
 			one.Stored = nil
 		}
 	}
+	overview, err := cp.overviewOf(ctx, letters)
+	if err != nil {
+		return nil, err
+	}
 	if cp.BeforeShow != nil {
-		cp.BeforeShow(cp.overviewOf(ctx, letters))
+		cp.BeforeShow(overview)
 	}
 	for _, one := range letters.conflicts {
 		if err := cp.Show(one); err != nil {

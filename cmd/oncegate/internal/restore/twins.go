@@ -3,7 +3,6 @@ package restore
 import (
 	"cmp"
 	"context"
-	"hash/maphash"
 	"slices"
 	"strings"
 
@@ -18,8 +17,9 @@ type twinSearch struct {
 	req         Request
 	losses      *Losses
 	by, compare *identity.Identity
+	comparer    identity.Comparer
 	ids         *idtext.Reader
-	byValues    map[uint64]*equals
+	byMeaning   map[identity.Meaning]*equals
 	earliest    int64           // of the conflicts
 	reached     map[int32]int64 // the highest timestamp so far, by partition
 	unread      int64           // the time of the last message that can't be compared
@@ -34,16 +34,19 @@ type equals struct {
 
 func newTwinSearch(req Request, losses *Losses, all []*Conflict) (s *twinSearch, err error) {
 	all = slices.SortedFunc(slices.Values(all), func(a, b *Conflict) int { return cmp.Compare(a.Later.since, b.Later.since) })
-	s = &twinSearch{req: req, losses: losses, byValues: make(map[uint64]*equals), reached: make(map[int32]int64), earliest: all[0].Later.since}
+	s = &twinSearch{req: req, losses: losses, byMeaning: make(map[identity.Meaning]*equals), reached: make(map[int32]int64), earliest: all[0].Later.since}
 	for _, c := range all {
-		group := cmp.Or(s.byValues[c.read.values], new(equals))
+		group := cmp.Or(s.byMeaning[c.read.meaning], new(equals))
 		group.conflicts = append(group.conflicts, c)
-		s.byValues[c.read.values] = group
+		s.byMeaning[c.read.meaning] = group
 	}
 	if s.by, err = identity.Of(req.Rule.Parts); err != nil {
 		return nil, err
 	}
-	if s.compare, err = identity.Of(req.Rule.Compare); err != nil {
+	if s.comparer, err = req.Rule.Comparison.Comparer(); err != nil {
+		return nil, err
+	}
+	if s.compare, err = req.Rule.Comparison.Parts(); err != nil {
 		return nil, err
 	}
 	s.ids, err = idtext.NewReader(s.by.Parts(), req.Topic.Name, req.Rule.Registry)
@@ -57,7 +60,7 @@ func (s *twinSearch) twinOf(ctx context.Context, r *identity.Record, at audit.Pl
 
 // seeLetter takes each marked letter. The new id of a second attempt may have been taken, too.
 func (s *twinSearch) seeLetter(ctx context.Context, l *Letter, m message) error {
-	group := s.byValues[m.values]
+	group := s.byMeaning[m.meaning]
 	if group == nil || !m.isComparable() || m.decided == ledger.Dismissed || len(group.letters) > maxTwins {
 		return nil
 	}
@@ -86,12 +89,12 @@ func (s *twinSearch) see(ctx context.Context, e *audit.Entry) error {
 	}
 	record := e.Record()
 	reader := identity.Reader{Registry: s.req.Rule.Registry, Topic: s.req.Topic.Name}
-	values, err := reader.ReadByValue(ctx, s.compare, &record)
-	if err != nil || values.Bytes == nil {
+	meaning, err := reader.Meaning(ctx, s.comparer, &record)
+	if err != nil || !meaning.IsKnown() {
 		s.unread = max(s.unread, at)
 		return err
 	}
-	group := s.byValues[maphash.Bytes(seed, values.Bytes)]
+	group := s.byMeaning[meaning]
 	if group == nil {
 		return nil
 	}
@@ -110,7 +113,7 @@ func (s *twinSearch) see(ctx context.Context, e *audit.Entry) error {
 // finish completes the evidence. oldest is that of originals.
 func (s *twinSearch) finish(oldest map[int32]int64) {
 	isBlind := s.comparesID()
-	for _, group := range s.byValues {
+	for _, group := range s.byMeaning {
 		all := group.conflicts
 		for i := len(all) - 1; i > 0; i-- {
 			all[i-1].Later.add(all[i].Later.Count, all[i].Later.First...)

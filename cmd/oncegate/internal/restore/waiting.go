@@ -19,6 +19,7 @@ type Conflict struct {
 	HasOriginal bool
 	Stored      *identity.Record // that original; only for Show
 	StoredAt    audit.Place
+	DifferIn    []string // the parts in which it differs from Stored
 	Later       Evidence
 	Obstacle    Obstacle // may be empty
 

@@ -26,7 +26,7 @@ type OpenConflicts struct {
 
 	shownSince atomic.Int64 // in milliseconds; 0 while there is nothing to say
 	// Only NoteCount uses these.
-	logged        ledger.Tally
+	logged        inbox.Count
 	loggedFailure *notice.Kind
 }
 
@@ -64,13 +64,15 @@ func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 	}
 	about := []zap.Field{zap.String("rule", w.Rule), zap.String("dead_letter", w.DeadLetter)}
 	switch {
-	case status.Open == w.logged.Open && slices.Equal(status.Topics, w.logged.Topics) && status.Newest == w.logged.Newest:
+	case status.Open == w.logged.Open && slices.Equal(status.Topics, w.logged.Topics) && status.Newest == w.logged.Newest &&
+		status.Differences() == w.logged.Differences():
 	case status.Open == 0:
 		s.Log.Info("no conflict is open any more", about...)
 	default:
 		line := s.commandForOpen(w, status.Topics[0])
 		remedy := strings.Replace(notice.OpenConflicts.Remedy, notice.ConflictsCommand, line.Quoted(), 1)
-		notice.OpenConflicts.LogShown(s.Log.With(about...), "", zap.Int("open", status.Open), zap.Strings("topics", status.Topics), zap.String("remedy", remedy))
+		notice.OpenConflicts.LogShown(s.Log.With(about...), "", zap.Int("open", status.Open), zap.Strings("topics", status.Topics),
+			zap.String("detail", status.Differences()), zap.String("remedy", remedy))
 	}
 	failure := failureToCount(status)
 	switch failure {
@@ -80,7 +82,7 @@ func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 	default:
 		failure.LogShown(s.Log.With(about...), "", zap.Error(status.Err), zap.String("remedy", failure.Remedy))
 	}
-	w.logged, w.loggedFailure = status.Tally, failure
+	w.logged, w.loggedFailure = status.Count, failure
 	if status.Open == 0 && failure == nil {
 		w.shownSince.Store(0)
 	} else {
@@ -117,6 +119,7 @@ func (w *OpenConflicts) signs(now time.Time) (all []sign) {
 	status := w.Status()
 	for _, topic := range status.Topics {
 		one := newSign(notice.OpenConflicts, Subject{Topic: topic})
+		one.open = &status.Count
 		owner := "the rule " + w.Rule
 		if match.IsOwnLetters(w.DeadLetter) { // the rule's other topics have counts of their own
 			owner = "the topic " + topic

@@ -21,6 +21,31 @@ type Tally struct {
 	Topics     []string `json:"topics"` // the first few that have some, sorted
 	Newest     Place    `json:"newest"` // an open letter
 	NewestTime int64    `json:"newest_time"`
+
+	sample []sampled // by their ranks
+}
+
+// sampled is an open letter. Its rank is from its key, so the lowest ranks are a random choice that seldom changes.
+type sampled struct {
+	rank uint64
+	Place
+}
+
+// maxSampled limits Tally.Sample.
+const maxSampled = 20
+
+// Sample returns the newest open letter, and those of some other open conflicts. It is only for a tally from a ledger.
+func (t *Tally) Sample() (all []Place) {
+	if t.Open == 0 {
+		return nil
+	}
+	all = append(all, t.Newest)
+	for _, one := range t.sample {
+		if one.Place != t.Newest && len(all) < maxSampled {
+			all = append(all, one.Place)
+		}
+	}
+	return all
 }
 
 func (t *Tally) add(other Tally) {
@@ -39,6 +64,11 @@ func (t *Tally) add(other Tally) {
 		}
 	}
 	t.Topics = t.Topics[:min(len(t.Topics), maxTopics)]
+	for _, one := range other.sample {
+		at, _ := slices.BinarySearchFunc(t.sample, one.rank, func(s sampled, rank uint64) int { return cmp.Compare(s.rank, rank) })
+		t.sample = slices.Insert(t.sample, at, one)
+		t.sample = t.sample[:min(len(t.sample), maxSampled)]
+	}
 }
 
 // page is the keys that end with some bits.
@@ -96,10 +126,10 @@ func (l *Ledger) countPage() {
 		return
 	}
 	p.tally, p.isCounted = Tally{}, true
-	for _, c := range l.conflicts {
+	for key, c := range l.conflicts {
 		if open := c.openLetters(l.window); len(open) > 0 {
 			last := slices.MaxFunc(open, func(a, b Letter) int { return cmp.Compare(a.Time, b.Time) })
-			p.tally.add(Tally{Open: 1, Topics: []string{last.Topic}, Newest: last.Place, NewestTime: last.Time})
+			p.tally.add(Tally{Open: 1, Topics: []string{last.Topic}, Newest: last.Place, NewestTime: last.Time, sample: []sampled{{key[1], last.Place}}})
 		}
 	}
 }

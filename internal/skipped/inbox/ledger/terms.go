@@ -6,12 +6,17 @@ import "slices"
 type Terms struct {
 	Identity string
 	Compare  []string // the parts
+	Ignore   []string // parts of these that don't count
+	HasKind  bool     // the headers that name a message's kind count, too
 }
 
 // includes reports whether letters that are equal under t are equal under other, too.
 func (t Terms) includes(other Terms) bool {
-	isLacking := func(part string) bool { return !slices.Contains(t.Compare, part) }
-	return t.Identity == other.Identity && !slices.ContainsFunc(other.Compare, isLacking)
+	return t.Identity == other.Identity && hasAll(t.Compare, other.Compare) && hasAll(other.Ignore, t.Ignore) && (t.HasKind || !other.HasKind)
+}
+
+func hasAll(parts, wanted []string) bool {
+	return !slices.ContainsFunc(wanted, func(part string) bool { return !slices.Contains(parts, part) })
 }
 
 // inherits reports whether "the topic has an equal message" still holds under t, if it was found under other terms. A shell with an

@@ -182,7 +182,7 @@ function fillRule(item, [r, inDoubt]) {
   const dead = r.dead_letters, commands = dead?.restore ?? [];
   const keepsAll = dead && !dead.topic.startsWith('oncegate-skipped.'); // Oncegate's own topics get only conflicts
   put(title.children[0], r.rule);
-  put(title.children[1], [r.mode, ...(r.compare ? [`compare=${r.compare}`] : []), ...options.map(name => `${name}=reject`), ...(keepsAll ? [`dead-letter=${dead.topic}`] : [])].join(' '));
+  put(title.children[1], [r.mode, ...['compare', 'ignore'].filter(name => r[name]).map(name => `${name}=${r[name]}`), ...options.map(name => `${name}=reject`), ...(keepsAll ? [`dead-letter=${dead.topic}`] : [])].join(' '));
   title.children[1].className = `mode ${r.mode}`;
   list(figures, 'figure', [
     ['Messages', r.stored + r.left_out + r.repeated + r.no_id + r.rejected],

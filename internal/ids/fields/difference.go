@@ -1,0 +1,169 @@
+package fields
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/printable"
+)
+
+// This file names the parts in which a conflict differs from its original. Each report of a conflict uses it. It explains what
+// identity.Meaning has found, and decides nothing.
+
+// Value stands for a part of the value that has no name, or whose name may be a user's data.
+const Value = "value"
+
+// Difference says in what a conflict differs from its original. It has no content.
+type Difference struct {
+	Parts []string `json:"parts"` // sorted; empty if the two are equal, as after a change of the rule
+	// IsRetimed says that these are all times or traces, as those of any two attempts may be.
+	IsRetimed bool `json:"retimed"`
+	// IsVague says that one of them stands for a part inside it. A rule that names it would cover more than what differs.
+	IsVague bool `json:"vague"`
+}
+
+// Compared is a record as a comparison sees it, with digests instead of its content.
+type Compared struct {
+	Outline
+	Meaning identity.Meaning
+	parts   map[string]identity.Meaning // of each part of the comparison
+	kinds   map[string]kindHeader       // by their names in lower case
+}
+
+type kindHeader struct {
+	name   string
+	values []uint64
+}
+
+// ComparedOf reads a record. An error is that of the Schema Registry.
+func ComparedOf(ctx context.Context, reader *identity.Reader, c identity.Comparison, r *identity.Record) (m Compared, err error) {
+	comparer, err := c.Comparer()
+	if err != nil {
+		return m, err
+	}
+	if m.Meaning, err = reader.Meaning(ctx, comparer, r); err != nil {
+		return m, err
+	}
+	m.Outline, _ = OutlineOf(ctx, reader, r) // after an error, no field is named
+	m.parts, m.kinds = make(map[string]identity.Meaning), make(map[string]kindHeader)
+	for name, part := range comparer.EachPart() {
+		if m.parts[name], err = reader.Meaning(ctx, part, r); err != nil {
+			return m, err
+		}
+	}
+	for _, h := range r.Headers {
+		if comparer.CountsHeader(h.Name) {
+			lower := strings.ToLower(string(h.Name))
+			m.kinds[lower] = kindHeader{string(h.Name), slices.Compact(append(m.kinds[lower].values, digest(h.Value)))}
+		}
+	}
+	return m, nil
+}
+
+// Difference compares a skipped message with its original. Both were read under the comparison. It gives no name that may be a
+// user's data.
+func (c *Census) Difference(comparison identity.Comparison, original, skipped *Compared) Difference {
+	return differenceOf(comparison, original, skipped, func(part string) string {
+		if name := nameOf(part, c.isCommon); name != Content {
+			return name
+		}
+		return Value
+	})
+}
+
+// ExactDifference is Census.Difference with all names as they are. It suits only an output that also shows values.
+func ExactDifference(c identity.Comparison, original, skipped *Compared) Difference {
+	return differenceOf(c, original, skipped, func(part string) string { return part })
+}
+
+func differenceOf(c identity.Comparison, original, skipped *Compared, nameOf func(field string) string) Difference {
+	if skipped.Meaning.Repeats(original.Meaning) {
+		return Difference{Parts: []string{}}
+	}
+	before, after := original.byPart(), skipped.byPart()
+	d := Difference{IsRetimed: true}
+	add := func(part, name string) {
+		d.Parts = append(d.Parts, name)
+		d.IsRetimed = d.IsRetimed && isRetimed(before[part], after[part])
+		d.IsVague = d.IsVague || name != part
+	}
+	for part, meaning := range skipped.parts {
+		switch {
+		case meaning == original.parts[part]:
+		case part != identity.Content:
+			add(part, printable.Text(part))
+		default:
+			for _, field := range differingFields(c, original, skipped) {
+				add(field, nameOf(field))
+			}
+		}
+	}
+	if skipped.Meaning.Kind != 0 {
+		for _, name := range differingKinds(original, skipped) {
+			d.Parts, d.IsRetimed = append(d.Parts, "header:"+printable.Text(name)), false
+		}
+	}
+	slices.Sort(d.Parts)
+	d.Parts = slices.Compact(d.Parts)
+	return d
+}
+
+// isRetimed takes zero for a piece that a record lacks. A time that only one has, such as deleted_at, is a real difference.
+func isRetimed(a, b piece) bool {
+	return a.noise == aTrace || b.noise == aTrace || a.noise == aTime && b.noise == aTime
+}
+
+// differingFields explains why the content of two messages differs.
+func differingFields(c identity.Comparison, a, b *Compared) (parts []string) {
+	before, after := a.valuesByField(), b.valuesByField()
+	for part, value := range before {
+		if other, isInBoth := after[part]; !isInBoth || other != value {
+			parts = append(parts, part)
+		}
+		delete(after, part)
+	}
+	for part := range after {
+		parts = append(parts, part)
+	}
+	parts = slices.DeleteFunc(parts, c.Ignores)
+	if len(parts) == 0 {
+		return []string{Value}
+	}
+	return parts
+}
+
+// fieldValue tells 1 from "1", and a field without a value from one that has some.
+type fieldValue struct {
+	digest uint64
+	typ    valueType
+}
+
+// valuesByField returns the record key and the fields.
+func (o Outline) valuesByField() map[string]fieldValue {
+	all := map[string]fieldValue{identity.KindRecordKey.String(): {digest: o.key}}
+	for _, p := range o.pieces {
+		if part := p.part.Value(); isField(part) {
+			all[part] = fieldValue{p.digest, p.typ}
+		}
+	}
+	for _, part := range o.empty {
+		all[part.Value()] = fieldValue{}
+	}
+	return all
+}
+
+func differingKinds(a, b *Compared) (names []string) {
+	for lower, h := range b.kinds {
+		if !slices.Equal(h.values, a.kinds[lower].values) {
+			names = append(names, h.name)
+		}
+	}
+	for lower, h := range a.kinds {
+		if _, isInBoth := b.kinds[lower]; !isInBoth {
+			names = append(names, h.name)
+		}
+	}
+	return names
+}
