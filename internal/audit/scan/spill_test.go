@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
 func newNumberSpill(dir string, limit int) *spill[uint64] {
@@ -81,7 +83,8 @@ func TestItemsOnDisk(t *testing.T) {
 		}
 		d := digest{
 			rapid.Uint64().Draw(t, "high"), rapid.Uint64().Draw(t, "low"), rapid.Int64().Draw(t, "time"),
-			rapid.Int64().Draw(t, "offset"), rapid.Int32().Draw(t, "partition"), rapid.Bool().Draw(t, "transactional"), rapid.Uint64().Draw(t, "content"),
+			rapid.Int64().Draw(t, "offset"), rapid.Int32().Draw(t, "partition"), rapid.Bool().Draw(t, "transactional"),
+			identity.Meaning{Content: rapid.Uint64().Draw(t, "content"), Kind: rapid.Uint32().Draw(t, "kind")},
 		}
 		digests := newDigestSpill(inDir(""), minMemory)
 		b = make([]byte, digests.size)

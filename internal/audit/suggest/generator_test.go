@@ -169,8 +169,7 @@ func (b *broker) checkRule(s *Suggestion, topic *audit.Topic, o Options) {
 	if r := kept.IdempotencyKeys[0]; !r.Enforce || r.DeadLetter == "" || r.Identity() != s.Identity || r.Window != rule.Window {
 		b.Fatalf("%s is read as %v", s.WithDeadLetter, r)
 	}
-	isExcused := strings.HasSuffix(s.Identity, "+content") || slices.ContainsFunc(s.Doubts, func(r Remark) bool { return r.Code == "no_compare" })
-	if r := kept.IdempotencyKeys[0]; r.Compare == "" && !isExcused || r.DeadLetter != "t-skipped" {
+	if r := kept.IdempotencyKeys[0]; r.Comparison() != rule.Comparison() || r.Ignore != s.Ignore || r.Compare != s.Compare || r.DeadLetter != "t-skipped" {
 		b.Errorf("%s is not the manual's whole rule", s.WithDeadLetter)
 	}
 	id, err := identity.Parse(rule.Identity())

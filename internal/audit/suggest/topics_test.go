@@ -280,7 +280,7 @@ var situations = []struct {
 			g.json(`{"event_id":%q}`, g.uuid())
 		}
 	}},
-	{"no duplicates, and a time", "rule=json:event_id doubt=compared_time", func(g *generator) {
+	{"no duplicates, and a time", "rule=json:event_id doubt=ignored_time", func(g *generator) {
 		for i := range 300 {
 			g.json(`{"event_id":%q,"amount":%d,"sent_at":%d}`, g.uuid(), i, g.now())
 		}
@@ -431,9 +431,22 @@ func TestSituations(t *testing.T) {
 	}
 }
 
-func TestRepeatsWithANewTimeGetCompare(t *testing.T) {
+func TestWithoutRepeatsOnlyATimeThatIsDueIsCompared(t *testing.T) {
 	t.Parallel()
-	for want, newTime := range map[string]int64{" compare=json:amount+json:to": 1, " compare=content": 0} {
+	b, g := newBroker(t, "delete"), newGenerator()
+	for i := range 300 {
+		due := time.UnixMilli(g.now()).Add(10 * day)
+		g.json(`{"event_id":%q,"amount":%d,"sent_at":%d,"due_at":%q,"ends_at":%d}`, g.uuid(), i, g.now(), due.Format(time.RFC3339), due.Unix())
+	}
+	b.produce(g.records)
+	if s := b.advise(Options{}).Suggestion; s.Rule != "t json:event_id observe ignore=json:sent_at" {
+		t.Errorf("the rule is %q", s.Rule)
+	}
+}
+
+func TestRepeatsWithANewTimeGetIgnore(t *testing.T) {
+	t.Parallel()
+	for want, newTime := range map[string]int64{" ignore=json:ts_ms": 1, "": 0} {
 		b, g := newBroker(t, "delete"), newGenerator()
 		g.messages(300, func(int) func() {
 			id, amount, sent := g.uuid(), g.IntN(500), g.now()
@@ -500,7 +513,7 @@ func TestRepeatsFarApart(t *testing.T) {
 	g.repeat(last)
 	b.produce(g.records)
 	s := b.advise(Options{}).Suggestion
-	if s.Rule != "t json:event_id enforce window=6d compare=content" || s.Duplicates != 21 || *s.Apart != (Apart{Median: 1000, Max: 3 * day.Milliseconds(), BeyondWindow: 1}) {
+	if s.Rule != "t json:event_id enforce window=6d" || s.Duplicates != 21 || *s.Apart != (Apart{Median: 1000, Max: 3 * day.Milliseconds(), BeyondWindow: 1}) {
 		t.Errorf("%+v, %+v", s, s.Apart)
 	}
 }

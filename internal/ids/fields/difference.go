@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"unique"
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/printable"
@@ -22,6 +23,10 @@ type Difference struct {
 	IsRetimed bool `json:"retimed"`
 	// IsVague says that one of them stands for a part inside it. A rule that names it would cover more than what differs.
 	IsVague bool `json:"vague"`
+
+	// lone has those of Parts that only one of the two records has, and that are not usual. Such a name may be the key of a map,
+	// so a Group shows it only once a second conflict has it.
+	lone []string
 }
 
 // Compared is a record as a comparison sees it, with digests instead of its content.
@@ -62,15 +67,39 @@ func ComparedOf(ctx context.Context, reader *identity.Reader, c identity.Compari
 	return m, nil
 }
 
-// Difference compares a skipped message with its original. Both were read under the comparison. It gives no name that may be a
-// user's data.
+// Difference compares a skipped message with its original. Both were read under the comparison. Its Group shows no name that may
+// be a user's data.
 func (c *Census) Difference(comparison identity.Comparison, original, skipped *Compared) Difference {
-	return differenceOf(comparison, original, skipped, func(part string) string {
+	d := differenceOf(comparison, original, skipped, func(part string) string {
 		if name := nameOf(part, c.isCommon); name != Content {
 			return name
 		}
 		return Value
 	})
+	if !comparison.IsWhole() { // the user has named them
+		return d
+	}
+	for _, part := range d.Parts {
+		if isField(part) && !c.isCommon(part) && !isCounter(part) && original.has(part) != skipped.has(part) {
+			d.lone = append(d.lone, part)
+		}
+	}
+	return d
+}
+
+// has reports whether a record has a field, or one inside it.
+func (o Outline) has(field string) bool {
+	isIn := func(part unique.Handle[string]) bool { return strings.HasPrefix(part.Value()+".", field+".") }
+	return slices.ContainsFunc(o.empty, isIn) || slices.ContainsFunc(o.pieces, func(p piece) bool { return isIn(p.part) })
+}
+
+// withoutLone returns the difference as it may be shown for a single conflict.
+func (d Difference) withoutLone() Difference {
+	if d.lone != nil {
+		others := slices.DeleteFunc(slices.Clone(d.Parts), func(part string) bool { return slices.Contains(d.lone, part) })
+		d.Parts, d.IsVague, d.lone = sortedOnce(append(others, Value)), true, nil
+	}
+	return d
 }
 
 // ExactDifference is Census.Difference with all names as they are. It suits only an output that also shows values.
@@ -105,8 +134,7 @@ func differenceOf(c identity.Comparison, original, skipped *Compared, nameOf fun
 			d.Parts, d.IsRetimed = append(d.Parts, "header:"+printable.Text(name)), false
 		}
 	}
-	slices.Sort(d.Parts)
-	d.Parts = slices.Compact(d.Parts)
+	d.Parts = sortedOnce(d.Parts)
 	return d
 }
 

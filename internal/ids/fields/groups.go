@@ -14,6 +14,8 @@ import (
 type Group struct {
 	Difference
 	Count int `json:"count"`
+
+	all Difference // with the lone names
 }
 
 // Groups sums up some conflicts. The largest group comes first.
@@ -36,7 +38,7 @@ func (d Difference) Shortened() Difference {
 // With returns the groups with one more conflict. It leaves all as they are, since the status page may be reading them.
 func (all Groups) With(d Difference) Groups {
 	d, all = d.Shortened(), slices.Clone(all)
-	i := slices.IndexFunc(all, func(g Group) bool { return slices.Equal(g.Parts, d.Parts) })
+	i := slices.IndexFunc(all, func(g Group) bool { return slices.Equal(g.all.Parts, d.Parts) })
 	if i < 0 { // it takes the place of the smallest, so that a late kind of conflict shows
 		i = min(len(all), maxGroups-1)
 		all = append(all[:i], Group{})
@@ -48,16 +50,18 @@ func (all Groups) With(d Difference) Groups {
 
 // Add counts a conflict that has the group's parts, or is its first.
 func (g *Group) Add(d Difference) {
-	if g.Count == 0 {
-		g.Difference = d
-	}
 	g.Count++
-	g.IsRetimed, g.IsVague = g.IsRetimed && d.IsRetimed, g.IsVague || d.IsVague
+	if g.Count == 1 {
+		g.all, g.Difference = d, d.withoutLone()
+		return
+	}
+	g.all.IsRetimed, g.all.IsVague = g.all.IsRetimed && d.IsRetimed, g.all.IsVague || d.IsVague
+	g.Difference = g.all
 }
 
 // Compare puts the larger group first.
 func (g Group) Compare(other Group) int {
-	return cmp.Or(other.Count-g.Count, slices.Compare(g.Parts, other.Parts))
+	return cmp.Or(other.Count-g.Count, slices.Compare(g.all.Parts, other.all.Parts))
 }
 
 // String returns a text such as "25 differ in json:amount".
@@ -89,6 +93,14 @@ func (all Groups) String() string {
 		texts = append(texts, fmt.Sprintf("%d in other parts", others))
 	}
 	return strings.Join(texts, "; ")
+}
+
+// Parts returns the parts of all groups, sorted.
+func (all Groups) Parts() (parts []string) {
+	for _, g := range all {
+		parts = append(parts, g.Parts...)
+	}
+	return sortedOnce(parts)
 }
 
 // Count returns how many conflicts the groups have.

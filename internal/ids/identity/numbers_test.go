@@ -15,16 +15,16 @@ func TestNumbersAreComparedByTheirExactValue(t *testing.T) {
 	}
 	compare, _ := Parse("json:n")
 	r := Reader{KeepsUnset: true}
-	lineOf, ids := make(map[string]string), make(map[string]bool)
+	lineOf, ids := make(map[Meaning]string), make(map[string]bool)
 	for _, line := range lines {
 		for i, value := range strings.Fields(line) {
 			record := &Record{Value: []byte(`{"n":` + value + `}`)}
-			got, err := r.ReadByValue(t.Context(), compare, record)
-			known, isKnown := lineOf[string(got.Bytes)]
-			if err != nil || isKnown != (i > 0) || isKnown && known != line {
-				t.Errorf("%s equals %q: %v", value, known, err)
+			got := meaningOf(t, Comparison{Compare: "json:n"}, *record)
+			known, isKnown := lineOf[got]
+			if isKnown != (i > 0) || isKnown && known != line {
+				t.Errorf("%s equals %q", value, known)
 			}
-			lineOf[string(got.Bytes)] = line
+			lineOf[got] = line
 			id, _, _ := r.Read(t.Context(), compare, record)
 			if ids[string(id)] {
 				t.Errorf("as an id, %s equals another number", value)

@@ -31,15 +31,6 @@ func (f Finding) LooksHarmless() bool {
 // Advice is fields.Groups.Advice.
 func (f Finding) Advice() []string { return f.Groups.Advice(f.Comparison, f.Steady) }
 
-// parts returns the parts of all groups, sorted.
-func (f Finding) parts() (all []string) {
-	for _, g := range f.Groups {
-		all = append(all, g.Parts...)
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
 // with returns the finding with the conflicts of a sample added.
 func (f Finding) with(ctx context.Context, e *examination) Finding {
 	if f.Comparison != e.Comparison {

@@ -106,9 +106,9 @@ func (s *Study) run(ctx context.Context, samples *counts.Samples, add func(conte
 func (s *Study) addConflicts(ctx context.Context, e *examination) {
 	e.readOriginals(ctx)
 	before := s.Of(e.RuleTopic)
-	found := before.with(ctx, e)
+	found, known := before.with(ctx, e), before.Groups.Parts()
 	// A wrong id gives ever new parts, and must not fill the log.
-	if parts := found.parts(); len(parts) > 0 && len(before.parts()) < maxParts && !slices.Equal(parts, before.parts()) {
+	if parts := found.Groups.Parts(); len(parts) > 0 && len(known) < maxParts && !slices.Equal(parts, known) {
 		s.Log.Info("conflicts were compared with their originals", zap.String("topic", e.Topic), zap.Stringer("detail", found.Groups))
 	}
 	s.mu.Lock()

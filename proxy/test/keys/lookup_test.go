@@ -113,7 +113,9 @@ func TestLookupSaysThatALastValueMustBeSent(t *testing.T) {
 func TestLookupUnderThePrecaution(t *testing.T) {
 	t.Parallel()
 	for precaution, want := range map[string]string{"": "stored at 0, send", idtable.PrecautionOff: "stored at 0"} {
-		r := newTopicRig(t, "compact", func(c *proxy.Config) { c.Keys.Rules[0].Precaution = precaution })
+		r := newTopicRig(t, "compact", func(c *proxy.Config) { c.Keys.Rules[0].Precaution = precaution; filling(c) })
+		r.WatchEarlierIDs()
+		awaitAnswer(t, r, "k=1#a", "new, send") // the window is known
 		write(t, r, "k=1#a")
 		expectAnswers(t, r, map[string]string{"k=1#a": want})
 	}
@@ -154,7 +156,7 @@ func TestLookupNoticesAStoreThatIsEmptiedOrDown(t *testing.T) {
 	awaitAnswer(t, r, "k=1#a", "stored at 0")
 	Eventually(t, "the store has a heartbeat", func() bool { return len(server.Keys(t, "oncegate:mark:*")) > 0 })
 	server.Do(t, "flushall")
-	if got := answerTo(t, r, about("k=1#a")); got != "error" && got != "stored at 0" {
+	if got := answerTo(t, r, about("k=1#a")); got != "error" && !strings.HasPrefix(got, "stored at 0") {
 		t.Errorf("after the loss: %s", got)
 	}
 	awaitAnswer(t, r, "k=1#a", "stored at 0")
@@ -219,12 +221,30 @@ func TestLookupOnACompactedTopicWithAStore(t *testing.T) {
 	expectAnswers(t, emptied, map[string]string{"k=1#a": "error"})
 }
 
-// STATE_DIR keeps no digest for a rule that drops its conflicts.
+// STATE_DIR keeps no digest for a rule that drops its conflicts. Nothing reads the topic here, so ids may be missing.
 func TestLookupReadsAnOriginalAfterARestart(t *testing.T) {
 	t.Parallel()
 	state := stateIn(t.TempDir())
 	first := NewRig(t, ByHeader, state)
 	write(t, first, "k=1#a")
 	first.Shutdown(t.Context())
-	expectAnswers(t, podOn(t, first.Broker, ByHeader, state), map[string]string{"k=1#a": "stored at 0", "k=2#a": "conflict at 0, send"})
+	expectAnswers(t, podOn(t, first.Broker, ByHeader, state), map[string]string{"k=1#a": "stored at 0, send", "k=2#a": "conflict at 0, send"})
 }
+
+// The store has the id, but a tombstone may lie in what is not read yet.
+func TestLookupLetsNobodyDropAMessageWhileIDsAreRead(t *testing.T) {
+	t.Parallel()
+	state := stateIn(t.TempDir())
+	first := NewRig(t, ByHeader, state, keepingConflicts, comparingContent)
+	write(t, first, "k=1#a")
+	first.Shutdown(t.Context())
+	release := make(chan struct{})
+	holdFetches(first.Broker, release)
+	r := podOn(t, first.Broker, ByHeader, state, filling, keepingConflicts, comparingContent)
+	expectAnswers(t, r, map[string]string{"k=1#a": "stored at 0, send"})
+	close(release)
+	awaitAnswer(t, r, "k=1#a", "stored at 0")
+}
+
+// comparingContent spares a question the look at its original's kind.
+func comparingContent(c *proxy.Config) { c.Keys.Rules[0].Compare = identity.Content }

@@ -207,7 +207,7 @@ func TestWrongRulesAreNamed(t *testing.T) {
 		"tombstones":          {byJSON, batches.Of(batches.Plain(), tombstones...), nil},
 		"repeats":             {byID, plain(strings.Repeat("1=a ", 50)), nil},
 		"a few conflicts":     {byID, plain(words("%d=a", 2000) + words("%d=b", 15)), nil},
-		"conflicts":           {byID, plain(words("1=%d", 11)), []string{"are skipped", "only have a new time or schema, name the other fields with compare=", "remove conflict=drop", "docs/skipped.md", Topic + " header:id"}},
+		"conflicts":           {byID, plain(words("1=%d", 11)), []string{"are skipped", "only have a new time, name it with ignore=", "remove conflict=drop", "docs/skipped.md", Topic + " header:id"}},
 		"conflicts, observed": {with(func(r *idtable.Rule) { r.Observe = true }), plain(words("1=%d", 11)), []string{"enforce would not store"}},
 		"conflicts, rejected": {with(func(r *idtable.Rule) { r.RejectConflicts = true }), plain(words("1=%d", 11)), []string{"are rejected", "remove conflict=reject"}},
 	} {

@@ -72,3 +72,17 @@ func TestTheMemoryReadsOnlyWhatOthersWrite(t *testing.T) {
 	Expect(t, "reads", fetches.Load(), 1)
 	Expect(t, "their repeats", stored(t, r, manyIDs(2, 30)), 0)
 }
+
+// A copy of another kind may be a conflict that was put back. One of the same kind can't, although conflicts were kept.
+func TestASecondWriterIsSeenBesideKinds(t *testing.T) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
+		past := podOn(t, fake.Start(t, kfake.SeedTopics(1, Topic, ownTopic)))
+		r := podOn(t, past.Broker, store, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true}), filling)
+		awaitWhole(t, r)
+		emit(r.Dial(t), "a1:paid b1:paid")
+		emit(past.Direct(t), "a1:refunded")
+		emit(past.Direct(t), "b1:paid")
+		r.Logged(t, notice.StoredTwice.Text)
+		Expect(t, "the first copy that is reported", r.Logs.FilterMessage("a message is a second copy").All()[0].ContextMap()["offset"], any(int64(3)))
+	})
+}

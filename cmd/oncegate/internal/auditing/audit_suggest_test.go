@@ -34,18 +34,18 @@ func suggestBroker(t *testing.T) string {
 func TestSuggestCommand(t *testing.T) {
 	t.Parallel()
 	broker := suggestBroker(t)
-	const both = "IDEMPOTENCY_KEYS='pay-eu json:event_id enforce compare=content; pay-us json:event_id enforce compare=content'\n"
+	const both = "IDEMPOTENCY_KEYS='pay-eu json:event_id enforce; pay-us json:event_id enforce'\n"
 	for _, c := range []struct {
 		args           string
 		code           int
 		stdout, stderr string
 	}{
-		{"--topic pay-eu", 0, "  IDEMPOTENCY_KEYS='pay-eu json:event_id enforce compare=content'\n\nrecords with this id: 121 of 121\nduplicates that it would have stopped among these records: 1\ntime from the original: 2h0m0s", ""},
-		{"--topic pay-eu --window 1h", 0, "enforce window=4h compare=content'", ""},
+		{"--topic pay-eu", 0, "  IDEMPOTENCY_KEYS='pay-eu json:event_id enforce'\n\nrecords with this id: 121 of 121\nduplicates that it would have stopped among these records: 1\ntime from the original: 2h0m0s", ""},
+		{"--topic pay-eu --window 1h", 0, "enforce window=4h'", ""},
 		{"--topic pay-eu --sample 50", 0, "sampled: 50 of 121 offsets", ""},
-		{"--topic pay-eu --to 120", 0, "json:event_id observe compare=content'", ""},
+		{"--topic pay-eu --to 120", 0, "json:event_id observe'", ""},
 		{"--topic pay-eu --sample 100 --to 120", 0, "none of the 100 records that were read repeats an id", ""},
-		{"--topic pay-eu --to 120", 0, "json:event_id enforce compare=content dead-letter=pay-eu-skipped'", ""},
+		{"--topic pay-eu --to 120", 0, "json:event_id enforce dead-letter=pay-eu-skipped'", ""},
 		{"--topic pay-*", 0, both, ""},
 		{"--topic pay-us --topic pay-eu", 0, both, ""},
 		{"--topic *,!empty", 0, both, ""},
@@ -72,7 +72,7 @@ func TestSuggestCommand(t *testing.T) {
 	if err := json.Unmarshal([]byte(run.Stdout), &got); err != nil {
 		t.Fatal(err)
 	}
-	if run.Code != 2 || got.Rules != "pay-eu json:event_id enforce window=4h compare=content" || got.Topics[0].NoRule.Code != "empty" || got.Topics[1].Error == "" ||
+	if run.Code != 2 || got.Rules != "pay-eu json:event_id enforce window=4h" || got.Topics[0].NoRule.Code != "empty" || got.Topics[1].Error == "" ||
 		got.Topics[2].Suggestion.Apart.Max != 2*time.Hour.Milliseconds() {
 		t.Errorf("exit code %d\n%s", run.Code, run.Stdout)
 	}

@@ -83,7 +83,8 @@ func TestFindDoubtsAConflictWithoutCompare(t *testing.T) {
 	send(first)
 	send(first, clitest.Payment("a", "1", 5, 1))
 	clitest.Expect(t, "find --topic payments --id a", 0, "repeat of 0/0", "differs from 0/0 in json:sent;", "--letter 0/1 --dismiss", "A repeat with a new time looks the same")
-	clitest.Expect(t, "restore --topic payments --conflicts", 2, "needs compare=", "1 conflicts differ from their originals only in times")
+	clitest.Expect(t, "restore --topic payments --conflicts", 2, "1 differs in json:sent", "give the rule ignore=json:sent.")
+	clitest.Expect(t, "restore --topic payments --conflicts --id a", 2, "1 conflicts differ from their originals only in times")
 }
 
 func TestFindListsAConflictBehindAFloodOfRepeats(t *testing.T) {
@@ -97,7 +98,7 @@ func TestFindListsAConflictBehindAFloodOfRepeats(t *testing.T) {
 	}
 }
 
-func TestToolsCompareNumbersByValue(t *testing.T) {
+func TestWritesAndToolsCompareNumbersByValue(t *testing.T) {
 	t.Parallel()
 	broker, send := clitest.RuledPayments(t, clitest.PaymentsRule)
 	pay := func(id, amount string) kgo.Record {
@@ -105,10 +106,10 @@ func TestToolsCompareNumbersByValue(t *testing.T) {
 	}
 	send(pay("a", "12.50"), pay("b", "9007199254740992"))
 	send(pay("a", "12.5"), pay("b", "9007199254740993"))
-	clitest.Expect(t, "find --topic payments --id a", 0, "repeat of 0/0: json:amount has an equal number in another form", "--close-stored", "!--letter", "!--conflicts")
-	clitest.Expect(t, "restore --topic payments --conflicts", 0, "put back into payments: 1\n", "only the proxy counts as a conflict: 1\n")
+	clitest.Expect(t, "find --topic payments --id a", 0, "repeat of 0/0\n", "!--close-stored", "!--letter", "!--conflicts")
+	clitest.Expect(t, "restore --topic payments --conflicts", 0, "put back into payments: 1\n", "equal a message with their id: 1\n")
 	clitest.Produce(t, clitest.Producer(t, broker), "payments", pay("a", "1.25e1"))
-	clitest.Expect(t, "check kafka", 0, "Ready.", "1 with an equal number in another form", "!would skip")
+	clitest.Expect(t, "check kafka", 0, "Ready.", "1 are equal to it", "!would skip")
 }
 
 func TestRestoreAfterTheOriginalsHaveExpired(t *testing.T) {

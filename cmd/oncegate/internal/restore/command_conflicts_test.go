@@ -57,7 +57,7 @@ func TestRestoreConflicts(t *testing.T) {
 	for _, step := range []restoreStep{
 		{"", letters + "--conflicts", 2, 20, []string{"needs the rule for payments"}},
 		{"other json:id enforce compare=json:amount", letters + "--conflicts", 2, 20, []string{"needs the rule for payments"}},
-		{withoutCompare, "--conflicts", 2, 20, []string{"needs compare="}},
+		{withoutCompare, "--conflicts", 2, 20, []string{"neither ignore= nor compare="}},
 		{"payments jsn:id", "--conflicts", 2, 20, []string{"IDEMPOTENCY_KEYS, rule 1"}},
 		{"payments json:di enforce compare=json:amount", letters + "--conflicts", 2, 20, []string{"none of the dead letters has such an id"}},
 		{"payments json:id enforce compare=json:amnt", letters + "--conflicts", 0, 20, []string{"No message has json:amnt"}},
@@ -81,7 +81,7 @@ func TestRestoreConflicts(t *testing.T) {
 
 	// The rule comes from a file, unless IDEMPOTENCY_KEYS has one.
 	clitest.Set(t, "IDEMPOTENCY_KEYS_FILE="+clitest.FileWith(t, withoutCompare))
-	restoreStep{"", "--conflicts", 2, 21, []string{"needs compare="}}.run(t, broker)
+	restoreStep{"", "--conflicts", 2, 21, []string{"neither ignore= nor compare="}}.run(t, broker)
 	restoreStep{clitest.PaymentsRule, "--conflicts", 0, 21, nil}.run(t, broker)
 
 	// Kafka deletes the originals. The true repeat of pay-7 differs from the only message that still has its id.

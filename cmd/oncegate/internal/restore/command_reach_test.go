@@ -185,9 +185,9 @@ func TestAFloodOfConflictsBeginsWithThePartsThatDiffer(t *testing.T) {
 		again[i] = clitest.LetterOf(again[i], clitest.OldPayments+i, true)
 	}
 	l.SendLetters(again...)
-	const parts = "  1000 differ in json:sent\n  1 differ in json:amount\nIf a true repeat can differ in such a part, as in a time, remove it from compare="
+	const parts = "  999 differ in json:sent\n  1 differs in json:amount, json:sent\nIf a true repeat has a new time or trace in json:sent, remove that from compare="
 	l.Expect(clitest.ListConflicts, 0, "1100 conflicts need a decision", parts, "conflict: json:id new-0\n", "!new-1000", "into payments: 1100\n", "100 further conflicts", parts)
-	l.Expect(clitest.ListConflicts+" --id new-1099", 0, "conflict: json:id new-1099\n", "!differ in")
+	l.Expect(clitest.ListConflicts+" --id new-1099", 0, "conflict: json:id new-1099\n", "They differ in json:sent.", "!need a decision")
 }
 
 func TestADeadLetterTopicIsCheckedOnceForAllItsRules(t *testing.T) {

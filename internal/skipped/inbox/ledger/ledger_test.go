@@ -66,7 +66,7 @@ func feed(l *Ledger, log []record, from int) (passes int) {
 func TestDialogues(t *testing.T) {
 	termsIn := func(text string) Terms {
 		id, compare, _ := strings.Cut(text, ":")
-		return Terms{id, strings.Split(compare, "+")}
+		return Terms{Identity: id, Compare: strings.Split(compare, "+")}
 	}
 	datadriven.RunTest(t, "testdata/open.txt", func(t *testing.T, d *datadriven.TestData) string {
 		var rule string
@@ -125,7 +125,10 @@ func countPlainly(current Terms, log []record) int {
 }
 
 func TestASmallLedgerThatGoesOnCountsAsAPlainReading(t *testing.T) {
-	rules := []Terms{{"id", []string{"a"}}, {"id", []string{"a", "b"}}, {"id", []string{"b"}}, {"b", []string{"a"}}}
+	rules := []Terms{
+		{Identity: "id", Compare: []string{"a"}}, {Identity: "id", Compare: []string{"a", "b"}},
+		{Identity: "id", Compare: []string{"b"}}, {Identity: "b", Compare: []string{"a"}},
+	}
 	for n := range uint64(40) {
 		dice := rand.New(rand.NewPCG(n, 0))
 		current := rules[n%4]

@@ -1,0 +1,79 @@
+package fields
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/oncegate/oncegate/internal/ids/identity"
+)
+
+// groupsOf compares pairs of values. The census has as many messages like the first original as it needs.
+func groupsOf(t *testing.T, c identity.Comparison, pairs ...[2]string) (all Groups) {
+	var reader identity.Reader
+	read := func(value string) *Compared {
+		m, err := ComparedOf(t.Context(), &reader, c, &identity.Record{Value: []byte(value)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &m
+	}
+	var census Census
+	for id := range byte(minCommon) {
+		census.Add([]byte{id}, read(pairs[0][0]).Outline)
+	}
+	for _, pair := range pairs {
+		all = all.With(census.Difference(c, read(pair[0]), read(pair[1])))
+	}
+	return all
+}
+
+func TestDifferencesAreNamed(t *testing.T) {
+	t.Parallel()
+	const early, late = `"2027-01-09T10:00:00Z"`, `"2027-01-09T10:00:05Z"`
+	for _, c := range []struct {
+		identity.Comparison
+		original, skipped string
+		parts, advice     string
+	}{
+		{original: `{"a":100,"b":{"c":1}}`, skipped: `{"b":{"c":2},"a":1e2}`, parts: "json:b.c"},
+		{original: `{"a":1}`, skipped: `{"a":"1"}`, parts: "json:a"},
+		{original: `{"a":1,"b":null}`, skipped: `{"a":1}`, parts: "json:b"},
+		{original: `{"a":1}`, skipped: `{"a":1.0}`},
+		{original: `one`, skipped: `two`, parts: "value"},
+		{original: `{"by":{"x@example.com":1}}`, skipped: `{"by":{"x@example.com":2}}`, parts: "json:by"},
+		{original: `{"a":1}`, skipped: `{"a":1,"alice":2}`, parts: "value"},
+		{original: `{"at":` + early + `}`, skipped: `{"at":` + late + `}`, parts: "json:at", advice: "give the rule ignore=json:at"},
+		{original: `{"at":` + early + `,"sum":1}`, skipped: `{"at":` + late + `,"sum":2}`, parts: "json:at json:sum"},
+		{original: `{"paid_at":null}`, skipped: `{"paid_at":` + late + `}`, parts: "json:paid_at"},
+		{original: `{"a":1}`, skipped: `{"a":1,"attempt":2}`, parts: "json:attempt", advice: "who counts in json:attempt?"},
+		{original: `{"retry":{"sum":1}}`, skipped: `{"retry":{"sum":2}}`, parts: "json:retry.sum"},
+		{identity.Comparison{Ignore: "json:n"}, `{"n":{"x":1},"at":` + early + `}`, `{"n":{"x":2},"at":` + late + `}`, "json:at", "ignore=json:at+json:n"},
+		{identity.Comparison{Compare: "json:o+json:a"}, `{"o":{"x":1},"a":1,"b":1}`, `{"o":{"x":2},"a":1.0,"b":2}`, "json:o", ""},
+	} {
+		groups := groupsOf(t, c.Comparison, [2]string{c.original, c.skipped})
+		parts, advice := strings.Join(groups.Parts(), " "), strings.Join(groups.Advice(c.Comparison, ""), "; ")
+		if parts != c.parts || !strings.Contains(advice, c.advice) || c.advice == "" && advice != "" {
+			t.Errorf("%s and %s differ in %q, with the advice %q", c.original, c.skipped, parts, advice)
+		}
+	}
+}
+
+func TestARareNameIsShownOnceTwoConflictsHaveIt(t *testing.T) {
+	t.Parallel()
+	flagged := [2]string{`{"a":1}`, `{"a":1,"refund":true}`}
+	if got := groupsOf(t, identity.Comparison{}, flagged, [2]string{`{"a":1}`, `{"a":1,"alice":1}`}, flagged).String(); got != "2 differ in json:refund; 1 differs in value" {
+		t.Error(got)
+	}
+}
+
+func TestGroupsAreLimited(t *testing.T) {
+	t.Parallel()
+	var all Groups
+	for n := range 2 * maxGroups {
+		all = all.With(Difference{Parts: []string{"json:usual"}}).With(Difference{Parts: []string{fmt.Sprint("json:f", n)}})
+	}
+	if len(all) != maxGroups || all[0].Count != 2*maxGroups || !strings.HasSuffix(all.String(), "15 in other parts") {
+		t.Errorf("%d groups: %s", len(all), all)
+	}
+}
