@@ -298,10 +298,10 @@ func TestAVariableInTheFileOfRules(t *testing.T) {
 	}
 }
 
-// The tools print their rule in commands. Beside content in the id, the default of compare= would be refused there.
+// The tools print their rule in commands. Without its compare=content, a rule would compare the kind, too.
 func TestARuleWithDefaultsCanBeReadAgain(t *testing.T) {
 	t.Parallel()
-	for _, text := range []string{"orders json:id enforce", "orders json:id+content enforce window=1d"} {
+	for _, text := range []string{"orders json:id enforce", "orders json:id enforce compare=content", "orders json:id enforce ignore=json:at+header:*"} {
 		rule, err := parseRule(text)
 		if got := rule.WithDefaultsFor("orders").String(); err != nil || got != text {
 			t.Errorf("%s: got %q, %v", text, got, err)

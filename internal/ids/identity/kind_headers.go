@@ -23,9 +23,6 @@ var (
 	otherEnds = strings.Fields("contenttype replytopic replytotopic responsetopic replysubject transaction decoratoroperation")
 )
 
-// KindHeaderNames returns the lists of NamesKind.
-func KindHeaderNames() (ends, whole, except []string) { return kindEnds, kindNames, otherEnds }
-
 // NamesKind reports whether a header's name says what kind of message it is, or whose.
 func NamesKind(name []byte) bool {
 	var room [64]byte

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -175,6 +176,19 @@ func TestNamesOfKindHeaders(t *testing.T) {
 	for _, name := range append(strings.Fields(others), "") {
 		if NamesKind([]byte(name)) {
 			t.Errorf("%s names a kind", name)
+		}
+	}
+}
+
+func TestTheManualListsTheKindHeaders(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/reference/rules.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, words := range [][]string{kindEnds, kindNames, otherEnds} {
+		if cell := "| `" + strings.Join(words, "` `") + "` |"; !strings.Contains(string(page), cell) {
+			t.Errorf("the manual lacks %s", cell)
 		}
 	}
 }

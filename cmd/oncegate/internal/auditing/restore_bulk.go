@@ -62,7 +62,7 @@ func (f *restoreFlags) refusal(o *restore.Overview, why string) error {
 	shown := 0
 	printGroup := func(text string, letters restore.Places) {
 		shown += len(letters)
-		fmt.Fprintf(&b, "  %s\n    %s\n", text, f.restoreCommand().With("letter", letters.String()).DryRun())
+		fmt.Fprintf(&b, "  %s\n    %s --letter %s --dry-run\n", text, f.restoreCommand(), letters)
 	}
 	for _, g := range o.Groups[:min(len(o.Groups), maxGroups)] {
 		printGroup(g.String(), g.Letters)
