@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
 
@@ -20,7 +19,6 @@ type message struct {
 	compared [2]uint64
 	// withoutKind is the compared of a letter that has no kind header, and repeats this message; see identity.Meaning.Repeats.
 	withoutKind [2]uint64
-	meaning     identity.Meaning
 	recordKey   string
 	timestamp   int64
 	isOld       bool           // a letter from before the window, which the user has not named

@@ -107,3 +107,12 @@ func TestADecisionThatWasBlindToTheKindClosesNothing(t *testing.T) {
 	clitest.Produce(t, direct, "payments", webhook(1, `"sum":5`, "paid"))
 	clitest.Expect(t, clitest.RestorePayments+"--close-stored", 0, "had them already: 1\n", "open conflicts of payments: 0")
 }
+
+func TestAConflictThatWasSentAgainIsSeenWithoutCompare(t *testing.T) {
+	t.Parallel()
+	_, send := clitest.RuledPayments(t, threeWords+" ignore=json:sent")
+	send(clitest.Payment("a", "1", 5, 0))
+	send(clitest.Payment("a", "1", 6, 1))
+	send(clitest.Payment("b", "1", 6, 2), clitest.Payment("c", "1", 7, 3))
+	clitest.Expect(t, clitest.ListConflicts, 0, "Later messages with equal compared parts: 1\n    id b,", "may not be recognised")
+}

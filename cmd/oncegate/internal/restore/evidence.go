@@ -77,7 +77,7 @@ func (e *Evidence) String() string {
 	}
 	switch {
 	case e.isBlind:
-		b.WriteString("  The compared parts include the id, so a copy with a new id is not recognised. Look for one in your consumer's records.\n")
+		b.WriteString("  The compared parts include the id, so a copy with a new id may not be recognised. Look for one in your consumer's records.\n")
 	case !e.IsWhole:
 		b.WriteString("  Some later messages may be gone, or can't be read. Look for it in your consumer's records, under any id.\n")
 	case b.Len() == 0:

@@ -47,7 +47,7 @@ func (cp *comparison) newStudy(ctx context.Context, c *chooser, letters *shown) 
 			s.byID[one.read.ruleIDs[0]] = append(s.byID[one.read.ruleIDs[0]], one)
 		}
 	}
-	if s.twins, err = newTwinSearch(cp.Request, cp.letters.losses, s.conflicts); err != nil {
+	if s.twins, err = newTwinSearch(ctx, cp.Request, cp.letters.losses, s.conflicts); err != nil {
 		return nil, err
 	}
 	if err := cp.letters.searchLetters(ctx, s.twins); err != nil {

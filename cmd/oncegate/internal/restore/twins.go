@@ -8,6 +8,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
@@ -17,7 +18,7 @@ type twinSearch struct {
 	req         Request
 	losses      *Losses
 	by, compare *identity.Identity
-	comparer    identity.Comparer
+	comparer    identity.Comparer // see twinComparison
 	ids         *idtext.Reader
 	byMeaning   map[identity.Meaning]*equals
 	earliest    int64           // of the conflicts
@@ -32,25 +33,44 @@ type equals struct {
 	letters   []Twin      // the first few marked ones with these values, each of another conflict
 }
 
-func newTwinSearch(req Request, losses *Losses, all []*Conflict) (s *twinSearch, err error) {
+func newTwinSearch(ctx context.Context, req Request, losses *Losses, all []*Conflict) (s *twinSearch, err error) {
 	all = slices.SortedFunc(slices.Values(all), func(a, b *Conflict) int { return cmp.Compare(a.Later.since, b.Later.since) })
 	s = &twinSearch{req: req, losses: losses, byMeaning: make(map[identity.Meaning]*equals), reached: make(map[int32]int64), earliest: all[0].Later.since}
-	for _, c := range all {
-		group := cmp.Or(s.byMeaning[c.read.meaning], new(equals))
-		group.conflicts = append(group.conflicts, c)
-		s.byMeaning[c.read.meaning] = group
-	}
 	if s.by, err = identity.Of(req.Rule.Parts); err != nil {
-		return nil, err
-	}
-	if s.comparer, err = req.Rule.Comparison.Comparer(); err != nil {
 		return nil, err
 	}
 	if s.compare, err = req.Rule.Comparison.Parts(); err != nil {
 		return nil, err
 	}
+	if s.comparer, err = twinComparison(req.Rule.Comparison, s.by).Comparer(); err != nil {
+		return nil, err
+	}
+	for _, c := range all {
+		meaning, err := s.meaningOf(ctx, &c.Record)
+		if err != nil {
+			return nil, err
+		}
+		group := cmp.Or(s.byMeaning[meaning], new(equals))
+		group.conflicts = append(group.conflicts, c)
+		s.byMeaning[meaning] = group
+	}
 	s.ids, err = idtext.NewReader(s.by.Parts(), req.Topic.Name, req.Rule.Registry)
 	return s, err
+}
+
+// twinComparison leaves the id's fields out of a rule's comparison, since a twin has another id. The search stays blind
+// where other parts change with the id, so comparesID still says so.
+func twinComparison(c identity.Comparison, by *identity.Identity) identity.Comparison {
+	inValue := slices.DeleteFunc(by.Parts(), func(part string) bool { return !strings.HasPrefix(part, "json:") })
+	if ignore := fields.IgnoreFor(c, inValue); c.Compare == "" && len(inValue) > 0 && ignore != "" {
+		c.Ignore = ignore
+	}
+	return c
+}
+
+func (s *twinSearch) meaningOf(ctx context.Context, r *identity.Record) (identity.Meaning, error) {
+	reader := identity.Reader{Registry: s.req.Rule.Registry, Topic: s.req.Topic.Name}
+	return reader.Meaning(ctx, s.comparer, r)
 }
 
 func (s *twinSearch) twinOf(ctx context.Context, r *identity.Record, at audit.Place, time int64) (Twin, error) {
@@ -60,7 +80,11 @@ func (s *twinSearch) twinOf(ctx context.Context, r *identity.Record, at audit.Pl
 
 // seeLetter takes each marked letter. The new id of a second attempt may have been taken, too.
 func (s *twinSearch) seeLetter(ctx context.Context, l *Letter, m message) error {
-	group := s.byMeaning[m.meaning]
+	meaning, err := s.meaningOf(ctx, &l.Record)
+	if err != nil {
+		return err
+	}
+	group := s.byMeaning[meaning]
 	if group == nil || !m.isComparable() || m.decided == ledger.Dismissed || len(group.letters) > maxTwins {
 		return nil
 	}
@@ -88,8 +112,7 @@ func (s *twinSearch) see(ctx context.Context, e *audit.Entry) error {
 		return nil
 	}
 	record := e.Record()
-	reader := identity.Reader{Registry: s.req.Rule.Registry, Topic: s.req.Topic.Name}
-	meaning, err := reader.Meaning(ctx, s.comparer, &record)
+	meaning, err := s.meaningOf(ctx, &record)
 	if err != nil || !meaning.IsKnown() {
 		s.unread = max(s.unread, at)
 		return err
