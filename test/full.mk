@@ -129,6 +129,9 @@ bench-lookup: ## what a question about a message takes, with 1,000 ids and with 
 bench-repeats: ## what the sample of repeats costs, beside the binary REFERENCE; 2 minutes
 	$(TEST) -run '^$$' -bench Repeats -benchtime 1x ./test/stores -full -reference "$(REFERENCE)"
 
+bench-replay: ## what the second look costs a replay, beside the binary REFERENCE; 2 minutes
+	$(TEST) -run '^$$' -bench Replay -benchtime 1x ./test/stores -full -reference "$(REFERENCE)"
+
 # The control of bench-recovery is release 0.8.0.
 bin/oncegate-db18fc32:
 	tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive db18fc32 | tar -x -C "$$tree" && \
