@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -14,19 +15,23 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
-// offsetKind says which offset of a partition is asked for.
-type offsetKind struct {
-	replica   int32
-	at        int64
-	isolation int8
-}
+// offsetKind asks a leader for one offset of some partitions.
+type offsetKind func(ctx context.Context, leader *kafkalog.Reader, partitions []int32) (map[int32]kafkalog.Answer, error)
 
 var (
-	logStart      = offsetKind{replica: kafkalog.AsConsumer, at: kafkalog.Oldest}
-	highWatermark = offsetKind{replica: kafkalog.AsConsumer, at: kafkalog.Newest}
-	lastStable    = offsetKind{replica: kafkalog.AsConsumer, at: kafkalog.Newest, isolation: 1}
-	logEnd        = offsetKind{replica: kafkalog.AsReplica, at: kafkalog.Newest}
+	logStart      = listed(kafkalog.Oldest, 0)
+	highWatermark = listed(kafkalog.Newest, 0)
+	lastStable    = listed(kafkalog.Newest, 1)
 )
+
+// listed is an offset that ListOffsets tells a consumer.
+func listed(at int64, isolation int8) offsetKind {
+	return func(ctx context.Context, leader *kafkalog.Reader, partitions []int32) (map[int32]kafkalog.Answer, error) {
+		req := kafkalog.ListOffsetsRequest(leader.Topic, kafkalog.AsConsumer, at, partitions...)
+		req.IsolationLevel = isolation
+		return kafkalog.OffsetsIn(leader.Ask(ctx, req))
+	}
+}
 
 // highWatermarks gives the replicas a moment to reach some offsets. On a busy topic, they are always a little behind.
 func (t *Topic) highWatermarks(ctx context.Context, written map[int32]int64) (map[int32]int64, error) {
@@ -40,7 +45,7 @@ func (t *Topic) highWatermarks(ctx context.Context, written map[int32]int64) (ma
 
 // offsetsAt returns the offsets of the first records that are not older than a time, or else the ends.
 func (t *Topic) offsetsAt(ctx context.Context, millis int64, ends map[int32]int64) (map[int32]int64, error) {
-	all, err := t.offsets(ctx, offsetKind{replica: kafkalog.AsConsumer, at: max(0, millis)})
+	all, err := t.offsets(ctx, listed(max(0, millis), 0))
 	for partition, offset := range all {
 		if offset < 0 {
 			all[partition] = ends[partition]
@@ -62,25 +67,19 @@ func (t *Topic) offsets(ctx context.Context, kind offsetKind) (map[int32]int64, 
 	var (
 		asking  sync.WaitGroup
 		mu      sync.Mutex
-		answers = make(map[int32]kmsg.ListOffsetsResponseTopicPartition)
+		answers = make(map[int32]kafkalog.Answer)
 		failure error
 	)
 	for leader, partitions := range led {
 		asking.Go(func() {
-			req := kafkalog.ListOffsetsRequest(t.Name, kind.replica, kind.at, partitions...)
-			req.IsolationLevel = kind.isolation
-			resp, err := t.client.Broker(int(leader)).RetriableRequest(ctx, req)
+			got, err := kind(ctx, t.readerAt(leader), partitions)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				failure = fmt.Errorf("offsets of topic %q: broker %d: %w", t.Name, leader, explain(err))
 				return
 			}
-			for _, topic := range resp.(*kmsg.ListOffsetsResponse).Topics {
-				for _, p := range topic.Partitions {
-					answers[p.Partition] = p
-				}
-			}
+			maps.Copy(answers, got)
 		})
 	}
 	asking.Wait()
@@ -93,12 +92,22 @@ func (t *Topic) offsets(ctx context.Context, kind offsetKind) (map[int32]int64, 
 		if !ok {
 			return nil, fmt.Errorf("offsets of topic %q: the broker left out partition %d", t.Name, r.Partition)
 		}
-		if answer.ErrorCode != wire.None {
-			return nil, t.offsetError(r.Partition, answer.ErrorCode)
+		if answer.Code != wire.None {
+			return nil, t.offsetError(r.Partition, answer.Code)
 		}
 		all[r.Partition] = answer.Offset
 	}
 	return all, nil
+}
+
+// readerAt asks one broker. The client chooses the versions, and the newer ones of Fetch name a topic by its id.
+func (t *Topic) readerAt(broker int32) *kafkalog.Reader {
+	return &kafkalog.Reader{Topic: t.Name, Ask: func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		if fetch, isFetch := req.(*kmsg.FetchRequest); isFetch {
+			fetch.Topics[0].TopicID = t.id
+		}
+		return t.client.Broker(int(broker)).RetriableRequest(ctx, req)
+	}}
 }
 
 func (t *Topic) offsetError(partition int32, code int16) error {

@@ -23,7 +23,7 @@ func (r leaderRoute) WithExpectedLeader(int32) kafkalog.Route { return r }
 
 func (r leaderRoute) Run(_ context.Context, f func(*kafkalog.Reader) error) error {
 	for {
-		conn := kafkalog.ClientConn{Ask: r.job.askOnce}
+		conn := kafkalog.ClientConn{Ask: r.job.askOnce, Refusal: &r.job.set.cfg.EndRefusal}
 		err := f(conn.Reader(r.job.To.Name, r.job.To.Index))
 		if !r.job.follow(err) {
 			return err

@@ -100,7 +100,7 @@ func (s *Set) search(w *Writer, l *link) {
 			case <-s.ctx.Done():
 			}
 		}
-		conn := kafkalog.ClientConn{Ask: l.roundTrip}
+		conn := kafkalog.ClientConn{Ask: l.roundTrip, Refusal: &s.cfg.EndRefusal}
 		found, err := find(s.ctx, conn.Reader(w.Name, w.Index), all, isBeforeResend)
 		s.change(func() {
 			w.isSearching = false

@@ -49,6 +49,8 @@ type asker struct {
 	*Kafka
 	ticket   func() ticket
 	patience time.Duration // for each answer of a leader, after which it counts as busy; 0 for the cluster's timeout
+	// needsLogEnds says that no later round may be left to read what lies above the high watermarks.
+	needsLogEnds bool
 }
 
 // once returns an asker for a caller that has only a few questions.

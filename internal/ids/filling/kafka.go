@@ -128,7 +128,7 @@ func (k asker) findOffsets(ctx context.Context, t *Topic, all []partition, since
 	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
 		asking.Go(func() {
 			err := k.at(ctx, t.Name, leader, func(log *kafkalog.Reader) error {
-				return askLeader(ctx, log, t, byLeader[leader], since, needsStart)
+				return k.askLeader(ctx, log, t, byLeader[leader], since, needsStart)
 			})
 			for _, p := range byLeader[leader] {
 				p.err = cmp.Or(p.err, err)
@@ -139,31 +139,26 @@ func (k asker) findOffsets(ctx context.Context, t *Topic, all []partition, since
 }
 
 // askLeader is findOffsets for the partitions of one leader.
-func askLeader(ctx context.Context, log *kafkalog.Reader, t *Topic, all []*partition, since int64, needsStart func(*partition) bool) error {
+func (k asker) askLeader(ctx context.Context, log *kafkalog.Reader, t *Topic, all []*partition, since int64, needsStart func(*partition) bool) error {
 	if err := checkTopicID(ctx, log, t); err != nil {
 		return err
 	}
-	// After an election, the high watermark can lie before acknowledged records. But some services tell nothing else.
-	setEnd := func(p *partition, offset int64) { p.end = offset }
-	err := listOffsets(ctx, log, kafkalog.AsReplica, kafkalog.Newest, all, setEnd)
-	if err == nil && kafkalog.IsFinal(all[0].err) {
-		err = listOffsets(ctx, log, kafkalog.AsConsumer, kafkalog.Newest, all, setEnd)
-	}
+	err := k.findEnds(ctx, log, all)
 	all = slices.DeleteFunc(slices.Clone(all), func(p *partition) bool { return p.err != nil || !needsStart(p) })
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	err = listOffsets(ctx, log, kafkalog.AsConsumer, kafkalog.Oldest, all, func(p *partition, offset int64) { p.oldest = offset })
+	err = listOffsets(ctx, log, kafkalog.Oldest, all, func(p *partition, offset int64) { p.oldest = offset })
 	if err != nil {
 		return err
 	}
 	// If no committed record is so new, the window begins at the high watermark.
 	committed := make(map[*partition]int64)
-	err = listOffsets(ctx, log, kafkalog.AsConsumer, kafkalog.Newest, all, func(p *partition, offset int64) { committed[p] = offset })
+	err = listOffsets(ctx, log, kafkalog.Newest, all, func(p *partition, offset int64) { committed[p] = offset })
 	if err != nil {
 		return err
 	}
-	return listOffsets(ctx, log, kafkalog.AsConsumer, max(0, since), all, func(p *partition, offset int64) {
+	return listOffsets(ctx, log, max(0, since), all, func(p *partition, offset int64) {
 		if offset < 0 {
 			offset = committed[p]
 		}
@@ -171,16 +166,37 @@ func askLeader(ctx context.Context, log *kafkalog.Reader, t *Topic, all []*parti
 	})
 }
 
+// findEnds sets the end of some partitions, or their errors.
+func (k asker) findEnds(ctx context.Context, log *kafkalog.Reader, all []*partition) (err error) {
+	var ends map[int32]kafkalog.Answer
+	if k.needsLogEnds {
+		ends, err = kafkalog.Ends(ctx, log, indexesOf(all))
+	} else {
+		ends, _, err = kafkalog.QuickEnds(ctx, log, indexesOf(all))
+	}
+	if err == nil {
+		takeAnswers(ends, all, func(p *partition, offset int64) { p.end = offset })
+	}
+	return err
+}
+
 // listOffsets asks for an offset in some partitions. It calls set for each, or sets its error.
-func listOffsets(ctx context.Context, log *kafkalog.Reader, replica int32, at int64, all []*partition, set func(*partition, int64)) error {
-	var indexes []int32
+func listOffsets(ctx context.Context, log *kafkalog.Reader, at int64, all []*partition, set func(*partition, int64)) error {
+	answers, err := kafkalog.ListOffsets(ctx, log, kafkalog.AsConsumer, at, indexesOf(all))
+	if err == nil {
+		takeAnswers(answers, all, set)
+	}
+	return err
+}
+
+func indexesOf(all []*partition) (indexes []int32) {
 	for _, p := range all {
 		indexes = append(indexes, p.index)
 	}
-	answers, err := kafkalog.ListOffsets(ctx, log, replica, at, indexes)
-	if err != nil {
-		return err
-	}
+	return indexes
+}
+
+func takeAnswers(answers map[int32]kafkalog.Answer, all []*partition, set func(*partition, int64)) {
 	for _, p := range all {
 		switch answer, isAnswered := answers[p.index]; {
 		case !isAnswered:
@@ -192,5 +208,4 @@ func listOffsets(ctx context.Context, log *kafkalog.Reader, replica int32, at in
 			set(p, answer.Offset)
 		}
 	}
-	return nil
 }

@@ -12,13 +12,15 @@ type ClientConn struct {
 	// One of these two is set. Only with a Merger can several requests be in flight.
 	Ask    Ask
 	Merger *Merger
+	// Refusal may be nil, if the readers ask for no log's end.
+	Refusal *EndRefusal
 
 	versions Versions
 }
 
 // Reader returns a reader of a partition's log.
 func (c *ClientConn) Reader(topic string, index int32) *Reader {
-	return &Reader{Ask: c.askInTime, Topic: topic, Index: index, Versions: c.versions, onlyBroker: true, merger: c.Merger}
+	return &Reader{Ask: c.askInTime, Topic: topic, Index: index, Versions: c.versions, onlyBroker: true, merger: c.Merger, refusal: c.Refusal}
 }
 
 // Log returns a partition's log.

@@ -61,7 +61,11 @@ func (r *Reader) Offset(ctx context.Context, replica int32, at int64) (int64, er
 
 // ListOffsets is Reader.Offset for several partitions of one leader. It returns the answer for each that the response has.
 func ListOffsets(ctx context.Context, r *Reader, replica int32, at int64, indexes []int32) (map[int32]Answer, error) {
-	resp, err := r.Ask(ctx, ListOffsetsRequest(r.Topic, replica, at, indexes...))
+	return OffsetsIn(r.Ask(ctx, ListOffsetsRequest(r.Topic, replica, at, indexes...)))
+}
+
+// OffsetsIn returns the answers in the result of a ListOffsets request about one topic.
+func OffsetsIn(resp kmsg.Response, err error) (map[int32]Answer, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -108,14 +112,4 @@ func (r *Reader) OffsetSince(ctx context.Context, since time.Time) (int64, error
 // Start returns the log start offset. WRITE on the topic is enough for this.
 func (r *Reader) Start(ctx context.Context) (int64, error) {
 	return r.Offset(ctx, AsConsumer, Oldest)
-}
-
-// End returns the log end offset, or the high watermark if the broker tells only that. The records above
-// the high watermark matter, since they are acknowledged with acks=1.
-func (r *Reader) End(ctx context.Context) (int64, error) {
-	end, err := r.Offset(ctx, AsReplica, Newest)
-	if IsFinal(err) {
-		return r.Offset(ctx, AsConsumer, Newest)
-	}
-	return end, err
 }

@@ -31,6 +31,7 @@ type Reader struct {
 
 	onlyBroker bool    // no other broker can be asked, so a search also tries a follower
 	merger     *Merger // nil if only one request can be in flight
+	refusal    *EndRefusal
 
 	highWatermark int64         // as of the last read
 	wait          time.Duration // how long the broker may take for records below highWatermark; see readNext
@@ -115,7 +116,7 @@ func (r *Reader) walk(ctx context.Context, s Span, each func(*wire.BatchHeader, 
 	for reads := 0; ; {
 		// After a pause, another leader may have a shorter log.
 		if s.End == ToLeadersEnd && (reads == 0 || !lagging.IsZero()) {
-			current, err := r.Offset(ctx, AsReplica, Newest)
+			current, err := r.End(ctx)
 			if err != nil {
 				return from, err
 			}

@@ -65,6 +65,7 @@ type Broker struct {
 func (b *Broker) Init(cfg *Config, client *step.Client, view *step.View) {
 	b.cfg, b.client, b.conn, b.view = cfg, client, client.Conn, view
 	b.logs.Merger = &kafkalog.Merger{Send: b.postIfOffered, Yield: b.Tasks.Yield}
+	b.logs.Refusal = &cfg.EndRefusal
 }
 
 // Via returns a Broker that asks in another way, and knows nothing yet. It is for Verify and ListOffsets, in another

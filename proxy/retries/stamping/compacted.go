@@ -40,7 +40,7 @@ func (s *Step) AskAhead(p *step.Request, all bool) {
 		digests, _ := s.cfg.Receipts.Digest(s.view.RecordsOf(i)) // nil if it can't be read
 		if topic := s.client.Topics.Name(part.Topic, part.TopicID); topic != "" && hasRecordKey(digests) {
 			s.ask.Once(kafkalog.AboutPolicy(topic))
-			s.ask.Once(kafkalog.ListOffsetsRequest(topic, kafkalog.AsReplica, kafkalog.Newest, part.Index))
+			s.ask.Once(s.ask.ViewLog(i).EndRequest())
 		}
 	}
 	if partitions != nil && p.Version >= step.WithLogStart {
