@@ -112,7 +112,7 @@ type Batch[M any] struct {
 	Partition int32
 	Sequence  int32
 	Messages  []M
-	IsLarge   bool // its one message exceeds the limit for batches, so it needs the best compression
+	IsLarge   bool // its one message exceeds the limit for batches, so it needs compression
 
 	size int
 }
