@@ -67,6 +67,9 @@ type chunk struct {
 
 // readRange reads a range. It decodes one response while it fetches the next.
 func (t *Topic) readRange(ctx context.Context, r Range, yield func(*Batch, error) bool) bool {
+	if t.members != nil {
+		return t.readJoined(ctx, r, yield)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	chunks := make(chan chunk, 1)
 	go t.fetchRange(ctx, r, chunks)

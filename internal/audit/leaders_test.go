@@ -62,10 +62,7 @@ func TestAFormerLeaderIsNotBelieved(t *testing.T) {
 
 // The leader has two records, and its replicas have one.
 func TestReadingToTheLogsEnd(t *testing.T) {
-	for name, c := range map[string]struct {
-		codeForReplicas int16
-		want            int
-	}{"Kafka": {0, 2}, "a service that refuses the question": {42, 1}} {
+	for name, codeForReplicas := range map[string]int16{"Kafka 4.4": 0, "Kafka 4.5": 29, "a service that refuses the question": 42} {
 		cluster, client := audited.Cluster(t)
 		audited.CreateTopic(t, client, "t", 1, nil)
 		audited.Produce(t, client, &kgo.Record{Topic: "t", Value: []byte("x")}, &kgo.Record{Topic: "t", Value: []byte("y")})
@@ -75,7 +72,7 @@ func TestReadingToTheLogsEnd(t *testing.T) {
 			case req.Topics[0].Partitions[0].Timestamp != -1:
 				return nil, nil, false
 			case req.ReplicaID >= 0:
-				return answerOffsets(req, 2, c.codeForReplicas), nil, true
+				return answerOffsets(req, 2, codeForReplicas), nil, true
 			default:
 				return answerOffsets(req, 1, 0), nil, true
 			}
@@ -84,8 +81,8 @@ func TestReadingToTheLogsEnd(t *testing.T) {
 			t.Errorf("%s: %d records are below the high watermark", name, len(all))
 		}
 		topic := audited.Open(t, client, "t", audit.Selection{ToLogEnd: true})
-		if all := audited.ReadAll(t, topic); len(all) != c.want || topic.AwaitsReplicas() != (c.want == 2) {
-			t.Errorf("%s: %d records were read, want %d", name, len(all), c.want)
+		if all := audited.ReadAll(t, topic); len(all) != 2 || !topic.AwaitsReplicas() {
+			t.Errorf("%s: %d records were read", name, len(all))
 		}
 	}
 }

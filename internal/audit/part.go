@@ -26,6 +26,9 @@ func (t *Topic) FromStart() *Topic {
 // Since returns the topic from a time on, in milliseconds. All earlier offsets have earlier timestamps, or none. It may begin before
 // the topic's own ranges.
 func (t *Topic) Since(ctx context.Context, millis int64) (*Topic, error) {
+	if t.members != nil {
+		return t.joinedSince(ctx, millis)
+	}
 	since := t.FromStart()
 	if millis <= 0 || since.Total() == 0 { // Kafka gives a meaning of their own to negative times
 		return since, nil

@@ -23,7 +23,7 @@ type Conflicts struct {
 }
 
 // Print prints a skipped message, and the stored one with its id. That may be nil.
-func (c *Conflicts) Print(ctx context.Context, skipped, stored *identity.Record, skippedAt, storedAt audit.Place) error {
+func (c *Conflicts) Print(ctx context.Context, skipped, stored *identity.Record, skippedAt audit.Address, storedAt audit.Place) error {
 	id, err := c.describe(ctx, c.Identity, skipped, showID)
 	if err != nil {
 		return err

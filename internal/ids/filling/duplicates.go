@@ -7,6 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/filling/pace"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
 // This file notices a producer that writes past the rule. The core says which second copies have no other explanation.
@@ -36,7 +37,11 @@ func (r *round) noteDuplicates(ctx context.Context, c *refill.Chunk) error {
 		if r.closesGap { // that topic may have been deleted since
 			return nil
 		}
-		if letters, err := r.filler.kafka.IDOf(ctx, r.Letters); err != nil || letters != [16]byte{} {
+		names := []string{r.Letters}
+		if match.IsOwnLetters(r.Letters) {
+			names = match.AllOwnLetters(r.Name)
+		}
+		if existing, err := r.filler.kafka.once().topics(ctx, names...); err != nil || len(existing) > 0 {
 			return nil
 		}
 	}

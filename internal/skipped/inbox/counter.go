@@ -20,7 +20,8 @@ const maxRecords = 4 * ledger.MaxCount
 type Count struct {
 	ledger.Tally
 	TopicID [16]byte       `json:"topic_id"`
-	Trails  []ledger.Trail `json:"trails"` // by partition
+	Trails  []ledger.Trail `json:"trails"` // by partition; those of several topics are numbered through
+	Former  int            `json:"former"` // how many of these are of topics that get no new letters
 	// Groups say in what a sample of them differ from their originals, as far as these could be read.
 	Groups fields.Groups `json:"groups"`
 }
@@ -47,7 +48,8 @@ func (c *Count) Number() string {
 
 // HasRead reports whether the count covers the letters of a partition before an offset.
 func (c *Count) HasRead(partition int32, end int64) bool {
-	return int(partition) < len(c.Trails) && c.Trails[partition].End >= end
+	i := c.Former + int(partition)
+	return i < len(c.Trails) && c.Trails[i].End >= end
 }
 
 // Counter counts the open conflicts of a rule. It is for one goroutine.
@@ -135,11 +137,11 @@ func (c *Counter) Count(ctx context.Context) (Count, error) {
 		err = c.read(ctx, logs, others)
 	}
 	if err != nil {
-		letters.brokers.MarkStale(letters.name)
+		letters.markStale()
 		return Count{}, err
 	}
 	tally := c.ledger.Tally()
-	return Count{tally, id, cloneTrails(c.trails), c.groupsOf(ctx, logs, &tally)}, nil
+	return Count{tally, id, cloneTrails(c.trails), formerOf(logs), c.groupsOf(ctx, logs, &tally)}, nil
 }
 
 // follow forgets what the topic no longer has.

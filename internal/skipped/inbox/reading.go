@@ -92,7 +92,7 @@ func readBatch(log letterLog, h *wire.BatchHeader, raw []byte) (b *letterBatch, 
 	}
 	b.decoded, _, err = records.DecodeStored(raw) // a key may wait for the Schema Registry
 	if err != nil {
-		return nil, fmt.Errorf("the batch at %d/%d: %w", log.partition, h.BaseOffset, err)
+		return nil, fmt.Errorf("the batch at %d/%d in %s: %w", log.index, h.BaseOffset, log.topic, err)
 	}
 	var r identity.Record
 	for i := range b.decoded.Len() {

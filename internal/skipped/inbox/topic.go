@@ -3,12 +3,15 @@ package inbox
 import (
 	"cmp"
 	"context"
+	"crypto/subtle"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/IBM/sarama"
 
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/leaders"
@@ -22,70 +25,105 @@ const clientID = "oncegate-open-conflicts"
 // witnessEach limits for how long a former leader that still names itself can hide new letters.
 const witnessEach = 12 * time.Second
 
-// letterTopic asks the brokers about a dead-letter topic.
+// letterTopic asks the brokers about a dead-letter topic, or about several that count as one.
 type letterTopic struct {
-	name        string
+	names       []string
 	brokers     kafkalog.Brokers
 	client      kafkalog.LeaderClient
 	witnessedAt time.Time
-	mayRead     bool // a Fetch has succeeded
+	readable    []string // a Fetch has succeeded
 }
 
 // letterLog is one of its partitions.
 type letterLog struct {
-	partition  int32
+	partition  int32 // among those of all topics
+	topic      string
+	index      int32 // in that topic
 	leader     string
 	start, end int64
 }
 
-// survey returns the topic's id and partitions.
+// formerOf returns Count.Former.
+func formerOf(logs []letterLog) (count int) {
+	for _, log := range logs {
+		if match.IsFormerLetters(log.topic) {
+			count++
+		}
+	}
+	return count
+}
+
+// survey returns the partitions, and an id that changes with that of each topic.
 func (t *letterTopic) survey(ctx context.Context) (id [16]byte, logs []letterLog, err error) {
 	t.client.Sweep(time.Now())
-	q := leaders.Question{Topic: t.name, NeedsWitness: time.Since(t.witnessedAt) > witnessEach}
-	if q.NeedsWitness {
+	needsWitness := time.Since(t.witnessedAt) > witnessEach
+	if needsWitness {
 		t.witnessedAt = time.Now()
 	}
-	found, err := t.brokers.LookUp(ctx, q)
-	if errors.Is(err, sarama.ErrUnknownTopicOrPartition) {
-		return id, nil, nil
+	for _, name := range t.names {
+		found, err := t.brokers.LookUp(ctx, leaders.Question{Topic: name, NeedsWitness: needsWitness})
+		// Few users keep their rights on a former topic, and Kafka also denies one that is missing.
+		isDenied := errors.Is(err, sarama.ErrTopicAuthorizationFailed)
+		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) || isDenied && match.IsFormerLetters(name) {
+			continue
+		}
+		if err != nil {
+			return id, nil, err
+		}
+		more, err := t.logsOf(ctx, name, found, int32(len(logs)))
+		if err != nil {
+			return id, nil, err
+		}
+		subtle.XORBytes(id[:], id[:], found.ID[:])
+		logs = append(logs, more...)
 	}
-	if err != nil {
-		return id, nil, err
+	return id, logs, nil
+}
+
+func (t *letterTopic) markStale() {
+	for _, name := range t.names {
+		t.brokers.MarkStale(name)
 	}
+}
+
+// logsOf returns the partitions of one topic, numbered from first on.
+func (t *letterTopic) logsOf(ctx context.Context, name string, found leaders.Topic, first int32) (logs []letterLog, err error) {
 	led := make(map[string][]int32)
 	for i, leader := range found.Leaders {
 		if leader.Addr == "" {
-			return id, nil, fmt.Errorf("partition %d: %w", i, sarama.ErrLeaderNotAvailable)
+			return nil, fmt.Errorf("partition %d: %w", i, sarama.ErrLeaderNotAvailable)
 		}
 		led[leader.Addr] = append(led[leader.Addr], int32(i))
 	}
 	logs = make([]letterLog, len(found.Leaders))
 	for addr, partitions := range led {
-		err := kafkalog.RunAt(ctx, &t.client, t.brokers, t.name, addr, func(leader *kafkalog.Reader) error {
+		err := kafkalog.RunAt(ctx, &t.client, t.brokers, name, addr, func(leader *kafkalog.Reader) error {
 			starts, err := listOffsets(ctx, leader, kafkalog.Oldest, partitions)
 			if err != nil {
 				return err
 			}
 			ends, err := listOffsets(ctx, leader, kafkalog.Newest, partitions)
 			for _, p := range partitions {
-				logs[p] = letterLog{p, addr, starts[p].Offset, ends[p].Offset}
+				logs[p] = letterLog{first + p, name, p, addr, starts[p].Offset, ends[p].Offset}
 			}
 			return err
 		})
 		if err != nil {
-			return id, nil, err
+			return nil, err
 		}
 	}
-	return found.ID, logs, t.checkRight(ctx, logs[0])
+	return logs, t.checkRight(ctx, logs[0])
 }
 
 // checkRight tries to read. Otherwise a missing READ would show only with the first letter.
 func (t *letterTopic) checkRight(ctx context.Context, log letterLog) error {
-	if t.mayRead {
+	if slices.Contains(t.readable, log.topic) {
 		return nil
 	}
 	err := t.read(ctx, log, ledger.Span{log.end, log.end}, func(*wire.BatchHeader, []byte) error { return nil })
-	t.mayRead = err == nil
+	if err == nil {
+		t.readable = append(t.readable, log.topic)
+	}
 	return err
 }
 
@@ -118,8 +156,8 @@ func (t *letterTopic) read(ctx context.Context, log letterLog, span ledger.Span,
 		SkipDeleted: true,
 		Until:       func() bool { return failure != nil },
 	}
-	return kafkalog.RunAt(ctx, &t.client, t.brokers, t.name, log.leader, func(leader *kafkalog.Reader) error {
-		leader.Index = log.partition
+	return kafkalog.RunAt(ctx, &t.client, t.brokers, log.topic, log.leader, func(leader *kafkalog.Reader) error {
+		leader.Index = log.index
 		_, err := leader.Read(ctx, part, func(h *wire.BatchHeader, raw []byte) {
 			if failure == nil && h.BaseOffset < part.End {
 				failure = each(h, raw)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/proxy"
@@ -28,7 +29,7 @@ const deadTopic = "left-out"
 
 func withDeadLetters(c *proxy.Config) { c.Keys.Rules[0].DeadLetter = deadTopic }
 
-const ownTopic = "oncegate-skipped." + Topic
+var ownTopic = match.OwnLetters(Topic)
 
 // forEver are the settings without which that topic takes no letters.
 var forEver = map[string]*string{"retention.ms": new("-1")}

@@ -2,7 +2,6 @@ package auditing
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/IBM/sarama"
@@ -20,10 +19,14 @@ func (t *target) checkEarlierConflicts(ctx context.Context, client *kgo.Client, 
 	if !t.compares() || !t.rule.KeepsConflictsOpen() || t.hasOnlyConflicts() || t.deadLetter != t.rule.DeadLetter {
 		return nil
 	}
+	// A rule with dead-letter= needs no right to either topic.
 	own := match.OwnLetters(t.topic)
-	letters, err := audit.OpenTopic(ctx, client, own, audit.Selection{})
-	// Kafka denies a missing topic, too, and a rule with dead-letter= needs no right to this one.
-	if errors.Is(err, audit.ErrNoTopic) || kafkaerr.Is(err, sarama.ErrTopicAuthorizationFailed) {
+	letters, err := inbox.Open(ctx, client, own, t.topic, audit.Selection{})
+	if kafkaerr.Is(err, sarama.ErrTopicAuthorizationFailed) {
+		own = match.FormerLetters(t.topic)
+		letters, err = inbox.Open(ctx, client, own, t.topic, audit.Selection{})
+	}
+	if inbox.IsAbsent(err) {
 		return nil
 	}
 	var box *inbox.Box

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
@@ -62,7 +64,11 @@ func (f *restoreFlags) refusal(o *restore.Overview, why string) error {
 	shown := 0
 	printGroup := func(text string, letters restore.Places) {
 		shown += len(letters)
-		fmt.Fprintf(&b, "  %s\n    %s --letter %s --dry-run\n", text, f.restoreCommand(), letters)
+		fmt.Fprintf(&b, "  %s\n", text)
+		byTopic := letters.ByTopic()
+		for _, topic := range slices.Backward(slices.Sorted(maps.Keys(byTopic))) { // the former one first
+			fmt.Fprintf(&b, "    %s --letter %s --dry-run\n", f.commandIn(topic), byTopic[topic])
+		}
 	}
 	for _, g := range o.Groups[:min(len(o.Groups), maxGroups)] {
 		printGroup(g.String(), g.Letters)

@@ -67,6 +67,10 @@ func (f *restoreFlags) outcome() (deadletter.Outcome, string) {
 func (f *restoreFlags) decide(ctx context.Context, s *restoreSession, stdout io.Writer) (isUnsure bool, err error) {
 	outcome, verb := f.outcome()
 	stores := f.letters != nil && outcome == deadletter.Stored
+	spans, err := s.survey.Request().Resolve(f.letters, f.namedLetters)
+	if err != nil {
+		return false, err
+	}
 	var listener restore.Listener
 	var writer restore.Writer
 	if f.dryRun {
@@ -74,7 +78,7 @@ func (f *restoreFlags) decide(ctx context.Context, s *restoreSession, stdout io.
 	} else if writer, err = f.openWriter(ctx, s, stores); err != nil {
 		return false, err
 	}
-	done, err := s.survey.Plan(ctx, f.letters, outcome, listener)
+	done, err := s.survey.Plan(ctx, spans, outcome, listener)
 	if err == nil && !f.dryRun {
 		err = writer.CarryOut(ctx, done)
 	}
@@ -93,7 +97,7 @@ func (f *restoreFlags) decide(ctx context.Context, s *restoreSession, stdout io.
 		} else if stores && !c.HasOriginal {
 			result += "; without its original, only its mark says that it is a conflict"
 		}
-		fmt.Fprintf(stdout, "dead letter %v (%s): %s\n", c.At, about, result)
+		fmt.Fprintf(stdout, "dead letter %v (%s): %s\n", c.Address, about, result)
 	}
 	if stores {
 		fmt.Fprintf(stdout, "%s into %s: %d\n", f.would(verb), f.topic, done.Restored)
@@ -110,8 +114,12 @@ func (f *restoreFlags) openWriter(ctx context.Context, s *restoreSession, stores
 	if stores && leadsToOncegate(ctx, s.up) {
 		return w, errors.New("--brokers names an Oncegate, whose rule would skip the messages again: name Kafka's own brokers")
 	}
-	w.Survey = s.survey
-	w.Decisions, err = s.sender(ctx, f.deadLetter)
+	w.Survey, w.Decisions = s.survey, make(map[string]restore.Send)
+	for _, name := range s.survey.Request().Letters.Names() {
+		if err == nil {
+			w.Decisions[name], err = s.sender(ctx, name)
+		}
+	}
 	if err == nil && stores {
 		w.Messages, err = s.sender(ctx, f.topic)
 	}

@@ -33,7 +33,7 @@ func (f *restoreFlags) listLetters(ctx context.Context, s *restoreSession, stdou
 		if l.MarkedConflict {
 			kind = "conflict"
 		}
-		return fmt.Sprintf("%s %s, dead letter %v of %s, taken for a %s", f.identity(), idtext.Shown(id), l.At, idtext.Shown(idtext.Time(l.Time)), kind), err
+		return fmt.Sprintf("%s %s, dead letter %v of %s, taken for a %s", f.identity(), idtext.Shown(id), l.Address, idtext.Shown(idtext.Time(l.Time)), kind), err
 	}
 	listener.OnTooOld = func(l *restore.Letter) error {
 		text, err := describe(l)
@@ -151,13 +151,13 @@ func (f *restoreFlags) would(done string) string {
 }
 
 func (f *restoreFlags) printConflict(ctx context.Context, printer *export.Conflicts, c *restore.Conflict) error {
-	if err := printer.Print(ctx, &c.Record, c.Stored, c.At, c.StoredAt); err != nil {
+	if err := printer.Print(ctx, &c.Record, c.Stored, c.Address, c.StoredAt); err != nil {
 		return err
 	}
 	if len(c.DifferIn) > 0 {
 		fmt.Fprintf(printer.Out, "  They differ in %s.\n", fields.Some(c.DifferIn))
 	}
-	_, err := fmt.Fprintln(printer.Out, c.Advice(string(f.restoreCommand())))
+	_, err := fmt.Fprintln(printer.Out, c.Advice(f.commandIn))
 	return err
 }
 

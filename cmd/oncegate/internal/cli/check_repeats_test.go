@@ -198,7 +198,7 @@ func TestCheckHasNoWarningForARightSetup(t *testing.T) {
 	rights := slices.Concat(
 		allow("orders", kmsg.ACLOperationWrite, kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs),
 		allow("payments", kmsg.ACLOperationWrite, kmsg.ACLOperationDescribeConfigs),
-		allow("oncegate-skipped.orders", kmsg.ACLOperationCreate, kmsg.ACLOperationWrite, kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs),
+		allow("oncegate-conflicts.ORDERS", kmsg.ACLOperationCreate, kmsg.ACLOperationWrite, kmsg.ACLOperationRead, kmsg.ACLOperationDescribeConfigs),
 	)
 	clitest.Cluster(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "root", "secret"), kfake.User("PLAIN", "gate", "secret", rights...))
 	const warning = "may write to payments, but not read"

@@ -27,7 +27,7 @@ IDENTITY is one of these parts, or several joined by +:
 
 observe stores every message, and counts the repeats. enforce skips them, and tells
 the producer that they are stored. A message with a known id, but another record key,
-value or kind, is a conflict. It is kept in the topic oncegate-skipped.TOPIC until you
+value or kind, is a conflict. It is kept in the topic oncegate-conflicts.TOPIC until you
 decide. JSON counts by its parsed value. The kind is in a header such as eventType.
 
   window=7d          how long an id is known (default: IDEMPOTENCY_WINDOW, 24h)

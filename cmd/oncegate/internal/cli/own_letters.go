@@ -36,6 +36,7 @@ type ownLetterWatch struct {
 	topics   []string // those that Kafka is known to have; nil until it has answered
 	listedAt time.Time
 	usableAt map[string]time.Time // by topic: when its conflicts were last known to have a place
+	deniedAt map[string]time.Time // by dead-letter topic
 }
 
 // relistInterval is the time between two lists of all topics, which only a pattern needs. It is that of Kafka's own clients.
@@ -68,6 +69,7 @@ func (w *ownLetterWatch) start(ctx context.Context, rules config.KeyRules) {
 
 func (w *ownLetterWatch) use(ctx context.Context, rules config.KeyRules) {
 	w.rules, w.listedAt, w.usableAt = rules, time.Time{}, make(map[string]time.Time)
+	w.deniedAt = make(map[string]time.Time)
 	w.conflicts.follow(ctx, rules, w.topics)
 }
 
@@ -135,15 +137,22 @@ func (w *ownLetterWatch) findTopics(ctx context.Context) error {
 	w.topics = slices.Compact(w.topics)
 	var absent []string
 	for _, source := range w.rules.OwnLetterSources(w.topics) {
-		if _, exists := slices.BinarySearch(w.topics, match.OwnLetters(source)); !exists {
-			absent = append(absent, match.OwnLetters(source))
+		for _, name := range match.AllOwnLetters(source) { // pods of 0.11.0 may still run
+			if _, exists := slices.BinarySearch(w.topics, name); !exists && time.Since(w.deniedAt[name]) > relistInterval {
+				absent = append(absent, name)
+			}
 		}
 	}
 	if absent == nil {
 		return nil
 	}
-	created, err := existingTopics(ctx, w.cluster, absent)
+	created, denied, err := lookForTopics(ctx, w.cluster, absent)
 	w.topics = append(w.topics, created...)
+	for _, name := range denied {
+		if match.IsFormerLetters(name) { // few users have rights on it, and Kafka logs each denial
+			w.deniedAt[name] = time.Now()
+		}
+	}
 	return err
 }
 

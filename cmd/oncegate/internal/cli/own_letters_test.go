@@ -56,10 +56,10 @@ func TestThreeWordsKeepAConflictOpen(t *testing.T) {
 	}
 
 	clitest.Set(t, "IDEMPOTENCY_KEYS="+rule+" dead-letter=other", "IDEMPOTENCY_KEYS_FILE=")
-	const hint = "again with --dead-letter oncegate-skipped.payments"
+	const hint = "again with --dead-letter oncegate-conflicts.PAYMENTS"
 	clitest.Expect(t, "find --topic payments --id a", 2, hint)
 	clitest.Expect(t, "restore --topic payments --conflicts --dry-run", 2, hint)
-	clitest.Expect(t, "find --topic payments --id a --dead-letter oncegate-skipped.payments", 0, "1 missing")
+	clitest.Expect(t, "find --topic payments --id a --dead-letter oncegate-conflicts.PAYMENTS", 0, "1 missing")
 
 	tools()
 	clitest.Expect(t, "check kafka --strict", 1, "open conflicts of pay*: 1", "restore --topic payouts --conflicts --dry-run")
@@ -126,7 +126,7 @@ func awaitStall(t *testing.T) {
 		if clitest.Run(t, []string{"check", "--startup"}, io.Discard, &answer) == 0 {
 			t.Fatal("the startup probe has succeeded")
 		}
-		return strings.Contains(answer.String(), "may not create the topic oncegate-skipped.orders")
+		return strings.Contains(answer.String(), "may not create the topic oncegate-conflicts.ORDERS")
 	})
 }
 
@@ -143,7 +143,7 @@ func TestUsersLearnEarlyThatConflictsCantBeKept(t *testing.T) {
 	} {
 		settings := []string{"UPSTREAM_BROKERS=" + broker, "IDEMPOTENCY_KEYS=" + rule}
 		clitest.SetWithPorts(t, settings...)
-		if r := checkJSON(t); r.Ready == stalls || strings.Contains(r.String(), "--topic oncegate-skipped.orders --operation Create") != stalls {
+		if r := checkJSON(t); r.Ready == stalls || strings.Contains(r.String(), "--topic oncegate-conflicts.ORDERS --operation Create") != stalls {
 			t.Errorf("%s:\n%s", rule, &r)
 		}
 		whileRunning(t, func() {
@@ -169,7 +169,7 @@ func withRights(t *testing.T, orders, skipped int32) string {
 		resp.Brokers = []kmsg.MetadataResponseBroker{{Host: host, Port: int32(number)}}
 		resp.Topics = []kmsg.MetadataResponseTopic{
 			{Topic: new("orders"), AuthorizedOperations: describe | orders},
-			{Topic: new("oncegate-skipped.orders"), AuthorizedOperations: describe | skipped},
+			{Topic: new("oncegate-conflicts.ORDERS"), AuthorizedOperations: describe | skipped},
 		}
 		return resp, nil, raw.(*kmsg.MetadataRequest).IncludeTopicAuthorizedOperations
 	})
@@ -185,8 +185,8 @@ func TestTheRightsThatStallARollout(t *testing.T) {
 		says            string
 	}{
 		{read, 0, ""},
-		{read | write, 0, "may not write to the topic oncegate-skipped.orders"},
-		{read | write, read | write, "may not read the settings of the topic oncegate-skipped.orders"},
+		{read | write, 0, "may not write to the topic oncegate-conflicts.ORDERS"},
+		{read | write, read | write, "may not read the settings of the topic oncegate-conflicts.ORDERS"},
 	} {
 		whileRunning(t, func() {
 			wait.Until(t, "the startup probe says: "+c.says, func() bool {

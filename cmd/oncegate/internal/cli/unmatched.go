@@ -14,6 +14,7 @@ import (
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/telemetry"
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/upstream"
@@ -196,17 +197,27 @@ func causeOfUnmatched(name string) string { return "no topic for " + name }
 
 // existingTopics returns those of the named topics that exist, or all topics if names is nil.
 func existingTopics(ctx context.Context, cluster *upstream.Cluster, names []string) (existing []string, err error) {
+	existing, _, err = lookForTopics(ctx, cluster, names)
+	return existing, err
+}
+
+// lookForTopics is existingTopics. It also returns those that Kafka denies.
+func lookForTopics(ctx context.Context, cluster *upstream.Cluster, names []string) (existing, denied []string, err error) {
 	const version = 4 // the first that can ask without creating a topic
 	req := upstream.AboutTopics(version, names)
 	req.AllowAutoTopicCreation = false
 	resp, err := kafkalog.AskAny(ctx, cluster, req, false)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, t := range resp.(*kmsg.MetadataResponse).Topics {
-		if t.ErrorCode == 0 && t.Topic != nil {
+		switch {
+		case t.Topic == nil:
+		case t.ErrorCode == wire.None:
 			existing = append(existing, *t.Topic)
+		case t.ErrorCode == wire.TopicAuthorizationFailed:
+			denied = append(denied, *t.Topic)
 		}
 	}
-	return existing, nil
+	return existing, denied, nil
 }

@@ -36,8 +36,8 @@ type search struct {
 
 // Commands return the commands that a report advises.
 type Commands struct {
-	// Restore is the start of a command for the same topics.
-	Restore string
+	// Restore returns the start of a command for the same topics, given the topic of an audit.Address.
+	Restore func(letters string) string
 	// Conflicts puts back the conflicts of some ids. It is called only if the request's By is the identity of its Rule.
 	Conflicts func(ids []string) string
 	// Lost counts the letters from a time on whose originals Kafka has lost.
@@ -177,7 +177,7 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 	if story == nil {
 		return nil
 	}
-	one := &Copy{Place: e.Place(), Time: idtext.Time(e.Timestamp), id: id.Exact, padded: id.Padded}
+	one := &Copy{Address: audit.Address{Place: e.Place()}, Time: idtext.Time(e.Timestamp), id: id.Exact, padded: id.Padded}
 	switch {
 	case e.Aborted:
 		one.Transaction = "aborted"
@@ -203,9 +203,9 @@ func (s *search) addCopy(ctx context.Context, e *audit.Entry, id idtext.Match) e
 func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Verdict) error {
 	story, room := s.stories[l.ID.Typed], maxListed
 	story.Skipped++
-	story.addDecisions(l)
+	story.addDecisions(l, s.req.Letters)
 	if l.IsOpen && v == restore.Stored && s.canRestore {
-		story.closing = s.commands.Restore + " --close-stored"
+		story.closing = s.commands.Restore("") + " --close-stored"
 	}
 	hasSameID := identityOf(l.Rule) == s.Identity // as its original
 	if hasSameID {
@@ -237,7 +237,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		story.Unlisted++
 		return nil
 	}
-	one := &Letter{Place: l.At, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded, Marked: l.MarkedConflict, Rule: l.Rule}
+	one := &Letter{Address: l.Address, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded, Marked: l.MarkedConflict, Rule: l.Rule}
 	one.IsOpen = l.IsOpen
 	if d := l.Standing.Decision; d != nil {
 		one.Decided = d.Outcome

@@ -39,4 +39,8 @@ func (r *Reach) end(t *audit.Topic, now int64) {
 		wholeSince = max(wholeSince, first.timestamp)
 	}
 	r.WholeSince = idtext.Time(wholeSince)
+	for i, p := range r.Ranges {
+		at := t.Locate(audit.Place{Partition: p.Partition})
+		r.Ranges[i].Topic, r.Ranges[i].Partition = at.Topic, at.Partition
+	}
 }

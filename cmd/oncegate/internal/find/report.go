@@ -74,7 +74,7 @@ type Story struct {
 
 // Waiting is a conflict that needs a decision.
 type Waiting struct {
-	Letter audit.Place      `json:"dead_letter"`
+	Letter audit.Address    `json:"dead_letter"`
 	Later  restore.Evidence `json:"later"`
 
 	advice string
@@ -82,17 +82,17 @@ type Waiting struct {
 
 // Decision is a decision in the dead-letter topic.
 type Decision struct {
-	audit.Place
+	audit.Address
 	Time    *string        `json:"time"`
 	Outcome ledger.Outcome `json:"outcome"`
-	Letter  audit.Place    `json:"dead_letter"` // the first of its conflict
+	Letter  audit.Address  `json:"dead_letter"` // the first of its conflict
 
 	at int64
 }
 
 // Message is a stored copy or a dead letter.
 type Message struct {
-	audit.Place
+	audit.Address
 	Time      *string            `json:"time"`
 	RecordKey *string            `json:"record_key"`
 	Compared  map[string]*string `json:"compared"` // what it holds in each part of compare=

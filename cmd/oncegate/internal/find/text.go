@@ -58,10 +58,10 @@ func (r *Report) writeStory(b *strings.Builder, s *Story) {
 		}
 	}
 	for _, l := range s.Letters {
-		fmt.Fprintf(w, "  dead letter %v\t%s\n\t%s\n", l.Place, l.line(), printable.Text(l.Text))
+		fmt.Fprintf(w, "  dead letter %v\t%s\n\t%s\n", l.Address, l.line(), printable.Text(l.Text))
 	}
 	for _, d := range s.Decisions {
-		fmt.Fprintf(w, "  decision %v\t%s  %s: the conflict in dead letter %v\n", d.Place, idtext.Shown(d.Time), d.Outcome, d.Letter)
+		fmt.Fprintf(w, "  decision %v\t%s  %s: the conflict in dead letter %v\n", d.Address, idtext.Shown(d.Time), d.Outcome, d.Letter)
 	}
 	w.Flush()
 	if s.Unlisted > 0 {

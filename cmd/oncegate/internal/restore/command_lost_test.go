@@ -118,7 +118,7 @@ func TestTheToolsNameWhatMarksARepeat(t *testing.T) {
 // After a log has gone back, a rule without dead-letter= keeps repeats in Oncegate's own topic. Kafka has lost b.
 func TestALossIsRepairedFromOncegatesOwnTopic(t *testing.T) {
 	t.Parallel()
-	const own = "oncegate-skipped.payments"
+	const own = "oncegate-conflicts.PAYMENTS"
 	broker := clitest.Broker(t, "payments", own)
 	clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS=payments json:id enforce")
 	direct, a, b := clitest.Producer(t, broker), clitest.Payment("a", "1", 5, 0), clitest.Payment("b", "2", 5, 0)

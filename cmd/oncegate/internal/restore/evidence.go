@@ -33,7 +33,7 @@ type Evidence struct {
 
 // Twin is such a message.
 type Twin struct {
-	audit.Place
+	audit.Address
 	ID   *string `json:"id"`
 	Time *string `json:"time"`
 
@@ -60,7 +60,7 @@ func (e *Evidence) String() string {
 	var b strings.Builder
 	list := func(where string, all ...Twin) {
 		for _, twin := range all {
-			fmt.Fprintf(&b, "    id %s, time %s, %s %v\n", idtext.Shown(twin.ID), idtext.Shown(twin.Time), where, twin.Place)
+			fmt.Fprintf(&b, "    id %s, time %s, %s %v\n", idtext.Shown(twin.ID), idtext.Shown(twin.Time), where, twin.Address)
 		}
 	}
 	if e.Count > 0 {

@@ -13,7 +13,8 @@ import (
 // Letter is a dead letter of the request's topic. Its bytes are valid only during the call that gets it.
 type Letter struct {
 	deadletter.Letter
-	At audit.Place // in the dead-letter topic
+	At      audit.Place   // in the request's Letters
+	Address audit.Address // the same, for people
 	// Time is its timestamp there. With LogAppendTime, that is when it was skipped. Otherwise it is the message's own.
 	Time int64
 	ID   idtext.Match // if the request has IDs
@@ -39,7 +40,7 @@ func (l *Letter) sent() int64 {
 // letterOf returns an entry of the dead-letter topic, if it is a committed letter of the request's topic.
 func (req Request) letterOf(b *audit.Batch, e *audit.Entry) (_ Letter, ok bool) {
 	l, ok := deadletter.Unwrap(e.Record())
-	return Letter{Letter: l, At: e.Place(), Time: e.Timestamp}, ok && l.Topic == req.Topic.Name && !b.Aborted && !b.Open
+	return Letter{Letter: l, At: e.Place(), Address: req.Letters.Locate(e.Place()), Time: e.Timestamp}, ok && l.Topic == req.Topic.Name && !b.Aborted && !b.Open
 }
 
 func recordsOf(letters []Letter) []identity.Record {

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -117,7 +118,7 @@ func (cp *comparison) judgeNamed(ctx context.Context, part *audit.Topic, outcome
 		mayDismiss := isSingle && outcome == deadletter.Dismissed && cp.hasOtherIdentity(l)
 		if why := whyNoConflict(before, l, m); why != "" && !mayDismiss {
 			if isSingle {
-				return fmt.Errorf("dead letter %v %s; nothing was written", l.At, why)
+				return fmt.Errorf("dead letter %v %s; nothing was written", l.Address, why)
 			}
 			plan.Passed++
 			return nil
@@ -142,7 +143,8 @@ func (cp *comparison) judgeNamed(ctx context.Context, part *audit.Topic, outcome
 		return nil
 	})
 	if err == nil && len(empty) > 0 {
-		err = fmt.Errorf("%s has no dead letter of %s at %v; nothing was written", cp.Letters.Name, cp.Topic.Name, empty[0])
+		at := cp.Letters.Locate(empty[0].Place)
+		err = cp.noLetterAt(cmp.Or(at.Topic, cp.Letters.Name), Span{at.Place, empty[0].Last})
 	}
 	for _, at := range w.found {
 		plan.found[at] = true

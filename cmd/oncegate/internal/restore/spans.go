@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/config/input"
@@ -62,4 +63,33 @@ func ParseSpans(text string) (all []Span, err error) {
 		return nil, errors.New("it names no dead letter")
 	}
 	return all, nil
+}
+
+// Resolve returns where some spans are in the request's Letters. Of joined topics, they mean the one that is named. Without a name,
+// each means the one that has its offsets.
+func (req Request) Resolve(spans []Span, named string) (all []Span, _ error) {
+	for _, s := range spans {
+		var found []Span
+		var topics []string
+		for _, r := range req.Letters.Ranges {
+			at := req.Letters.Locate(audit.Place{Partition: r.Partition})
+			hasOffsets := s.Offset < r.End && r.LogStart <= s.Last
+			if at.Partition == s.Partition && (at.Topic == "" || at.Topic == named || named == "" && hasOffsets) {
+				found = append(found, Span{audit.Place{Partition: r.Partition, Offset: s.Offset}, s.Last})
+				topics = append(topics, "--dead-letter "+at.Topic)
+			}
+		}
+		switch {
+		case len(found) == 0:
+			return nil, req.noLetterAt(cmp.Or(named, req.Letters.Name), s)
+		case len(found) > 1:
+			return nil, fmt.Errorf("two topics have the place %v: add %s; nothing was written", s, strings.Join(topics, " or "))
+		}
+		all = append(all, found[0])
+	}
+	return all, nil
+}
+
+func (req Request) noLetterAt(letters string, s Span) error {
+	return fmt.Errorf("%s has no dead letter of %s at %v; nothing was written", letters, req.Topic.Name, s)
 }

@@ -73,9 +73,9 @@ func (s *twinSearch) meaningOf(ctx context.Context, r *identity.Record) (identit
 	return reader.Meaning(ctx, s.comparer, r)
 }
 
-func (s *twinSearch) twinOf(ctx context.Context, r *identity.Record, at audit.Place, time int64) (Twin, error) {
+func (s *twinSearch) twinOf(ctx context.Context, r *identity.Record, at audit.Address, time int64) (Twin, error) {
 	id, err := s.ids.Readable(ctx, r)
-	return Twin{Place: at, ID: idtext.Shortened(id), Time: idtext.Time(time)}, err
+	return Twin{Address: at, ID: idtext.Shortened(id), Time: idtext.Time(time)}, err
 }
 
 // seeLetter takes each marked letter. The new id of a second attempt may have been taken, too.
@@ -91,7 +91,7 @@ func (s *twinSearch) seeLetter(ctx context.Context, l *Letter, m message) error 
 	if slices.ContainsFunc(group.letters, func(t Twin) bool { return t.conflict == m.compared }) {
 		return nil
 	}
-	twin, err := s.twinOf(ctx, &l.Record, l.At, l.Time)
+	twin, err := s.twinOf(ctx, &l.Record, l.Address, l.Time)
 	twin.conflict = m.compared
 	group.letters = append(group.letters, twin)
 	return err
@@ -121,7 +121,7 @@ func (s *twinSearch) see(ctx context.Context, e *audit.Entry) error {
 	if group == nil {
 		return nil
 	}
-	twin, err := s.twinOf(ctx, &record, e.Place(), e.Timestamp)
+	twin, err := s.twinOf(ctx, &record, audit.Address{Place: e.Place()}, e.Timestamp)
 	twin.at = at
 	next, _ := slices.BinarySearchFunc(group.conflicts, at+1, func(c *Conflict, at int64) int { return cmp.Compare(c.Later.since, at) })
 	if next > 0 {

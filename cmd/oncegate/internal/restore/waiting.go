@@ -27,15 +27,15 @@ type Conflict struct {
 	isSample bool // it is only a repeat; see shown
 }
 
-// Advice returns the evidence, and the command for each decision. These begin with restore.
-func (c *Conflict) Advice(restore string) string {
+// Advice returns the evidence, and the command for each decision. restore returns their start, given the topic of an address.
+func (c *Conflict) Advice(restore func(letters string) string) string {
 	var b strings.Builder
 	if n := len(c.Standing.Decisions); n > 0 {
 		last := c.Standing.Decisions[n-1]
 		fmt.Fprintf(&b, "  An equal dead letter was decided before: %s at %s.\n", last.Outcome, idtext.Shown(idtext.Time(last.Time)))
 	}
 	b.WriteString(c.Later.String())
-	command := restore + " --letter " + c.At.String()
+	command := restore(c.Address.Topic) + " --letter " + c.Address.Place.String()
 	if c.Obstacle != "" {
 		fmt.Fprintf(&b, "  It %s. If consumers need it, send it again with a new id. Then dismiss it:\n", c.Obstacle)
 	} else {

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -18,8 +19,8 @@ type Send func([]deadletter.Message) error
 // Writer puts back what a survey chooses, and records decisions. A function that is not needed may be nil.
 type Writer struct {
 	Survey    *Survey
-	Messages  Send // to the topic
-	Decisions Send // to the dead-letter topic
+	Messages  Send            // to the topic
+	Decisions map[string]Send // to each dead-letter topic
 }
 
 // PutBack writes the letters that Survey.Count counts as restored. It takes the place of the listener's OnChosen.
@@ -136,7 +137,7 @@ func (w Writer) record(ctx context.Context, letters places, outcome deadletter.O
 
 // writeDecisions reads a part of the letters again, since they were not kept, and writes a decision about each one that is wanted.
 func (w Writer) writeDecisions(ctx context.Context, part *audit.Topic, outcome deadletter.Outcome, isInferred bool, wants func(*Letter) (bool, error)) error {
-	req, out := w.Survey.req, portions{send: w.Decisions}
+	req, out := w.Survey.req, portions{send: w.sendDecisions}
 	for e, err := range part.Entries(ctx) {
 		if err != nil {
 			return err
@@ -162,6 +163,23 @@ func (w Writer) writeDecisions(ctx context.Context, part *audit.Topic, outcome d
 		return err
 	}
 	return out.flush()
+}
+
+// sendDecisions sends each decision to the topic of its letter. Their partitions are those of the request's Letters.
+func (w Writer) sendDecisions(all []deadletter.Message) error {
+	letters, byTopic := w.Survey.req.Letters, make(map[string][]deadletter.Message)
+	for _, m := range all {
+		at := letters.Locate(audit.Place{Partition: m.Partition})
+		topic := cmp.Or(at.Topic, letters.Name)
+		m.Partition = at.Partition
+		byTopic[topic] = append(byTopic[topic], m)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		if err := w.Decisions[topic](byTopic[topic]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // sendBytes is about how much is written at once.

@@ -22,6 +22,7 @@ import (
 type OpenConflicts struct {
 	*inbox.Watch
 	Rule, Topics, DeadLetter string
+	Newest                   string                  // see inbox.Rule
 	Has                      func(topic string) bool // see inbox.Rule
 
 	shownSince atomic.Int64 // in milliseconds; 0 while there is nothing to say

@@ -180,7 +180,7 @@ function fillRule(item, [r, inDoubt]) {
   const [title, figures, among, keys, doubt, letters, filling] = item.children;
   const observes = r.mode === 'observe', options = ['conflict', 'missing'].filter(name => r[name] === 'reject');
   const dead = r.dead_letters, commands = dead?.restore ?? [];
-  const keepsAll = dead && !dead.topic.startsWith('oncegate-skipped.'); // Oncegate's own topics get only conflicts
+  const keepsAll = dead && !dead.topic.startsWith('oncegate-conflicts.'); // Oncegate's own topics get only conflicts
   put(title.children[0], r.rule);
   put(title.children[1], [r.mode, ...['compare', 'ignore'].filter(name => r[name]).map(name => `${name}=${r[name]}`), ...options.map(name => `${name}=reject`), ...(keepsAll ? [`dead-letter=${dead.topic}`] : [])].join(' '));
   title.children[1].className = `mode ${r.mode}`;
