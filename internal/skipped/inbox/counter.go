@@ -12,9 +12,9 @@ import (
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
 
-// maxRecords limits a counter's memory to about 8 MiB. Half a page of open conflicts must be more than ledger.MaxCount, or a flood
-// of conflicts would take several passes for each count.
-const maxRecords = 4 * ledger.MaxCount
+// maxRecords limits a counter's memory to about 5 MiB for its open conflicts, and 16 MiB for the decided ones. It is well above
+// ledger.MaxCount, or a flood of conflicts would take several passes for each count.
+const maxRecords = 2 * ledger.MaxCount
 
 // Count is the open conflicts among some letters. Nobody changes one in place.
 type Count struct {
@@ -64,6 +64,7 @@ type Counter struct {
 	trails      []ledger.Trail
 	next        map[int32]int64 // by partition: the ledger has got all before this offset in its current pass
 	differences differences
+	bytes       int64 // its part of Counters.bytes
 }
 
 // Resume offers an earlier count. If that has read further, the counter begins anew, and leaves out the true repeats that it has read.
@@ -128,6 +129,15 @@ func (c *Counter) Count(ctx context.Context) (Count, error) {
 	for _, one := range all {
 		one.follow(id, logs)
 	}
+	hasNews := slices.ContainsFunc(logs, func(log letterLog) bool { return len(c.lacking(log)) > 0 }) || c.ledger.NeedsPass()
+	if hasNews {
+		counting := c.all.counting[c.rule.NeedsRegistry()]
+		if err := counting.enter(ctx); err != nil {
+			return Count{}, err
+		}
+		defer counting.leave()
+	}
+	defer c.all.fitMemory(all, hasNews)
 	err = c.read(ctx, logs, others)
 	if err == errOtherLog {
 		for _, one := range all { // they have read the same log

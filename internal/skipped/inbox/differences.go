@@ -70,7 +70,7 @@ func (c *Counter) differenceOf(ctx context.Context, log letterLog, offset int64)
 	}
 	s := originalSearch{rule: c.rule, letter: letter, census: c.differences.censuses[letter.Topic]}
 	s.reader.Registry, s.reader.Topic = c.rule.Registry, letter.Topic
-	if err := s.run(ctx, c.group.letters.client.Log(c.all.cluster, letter.Topic, letter.FirstPartition)); s.found == nil {
+	if err := s.run(ctx, c.all.client.Log(c.all.cluster, letter.Topic, letter.FirstPartition)); s.found == nil {
 		return nil, err
 	}
 	comparison := c.rule.Comparison()

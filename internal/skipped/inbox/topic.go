@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
@@ -29,7 +30,7 @@ const witnessEach = 12 * time.Second
 type letterTopic struct {
 	names       []string
 	brokers     kafkalog.Brokers
-	client      kafkalog.LeaderClient
+	all         *Counters
 	witnessedAt time.Time
 	readable    []string // a Fetch has succeeded
 }
@@ -55,7 +56,7 @@ func formerOf(logs []letterLog) (count int) {
 
 // survey returns the partitions, and an id that changes with that of each topic.
 func (t *letterTopic) survey(ctx context.Context) (id [16]byte, logs []letterLog, err error) {
-	t.client.Sweep(time.Now())
+	t.all.client.Sweep(time.Now())
 	needsWitness := time.Since(t.witnessedAt) > witnessEach
 	if needsWitness {
 		t.witnessedAt = time.Now()
@@ -80,6 +81,23 @@ func (t *letterTopic) survey(ctx context.Context) (id [16]byte, logs []letterLog
 	return id, logs, nil
 }
 
+// at calls f with a connection to a broker.
+func (t *letterTopic) at(ctx context.Context, topic, addr string, f func(*kafkalog.Reader) error) error {
+	return t.all.queueAt(addr).run(ctx, func() (isAnswered bool, err error) {
+		isSilent := false // f can also fail for its Schema Registry
+		err = kafkalog.RunAt(ctx, &t.all.client, t.brokers, topic, addr, func(leader *kafkalog.Reader) error {
+			ask := leader.Ask
+			leader.Ask = func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+				resp, err := ask(ctx, req)
+				isSilent = err != nil && !t.brokers.IsClosed(err)
+				return resp, err
+			}
+			return f(leader)
+		})
+		return !isSilent && !t.brokers.IsDialError(err), err
+	})
+}
+
 func (t *letterTopic) markStale() {
 	for _, name := range t.names {
 		t.brokers.MarkStale(name)
@@ -97,7 +115,7 @@ func (t *letterTopic) logsOf(ctx context.Context, name string, found leaders.Top
 	}
 	logs = make([]letterLog, len(found.Leaders))
 	for addr, partitions := range led {
-		err := kafkalog.RunAt(ctx, &t.client, t.brokers, name, addr, func(leader *kafkalog.Reader) error {
+		err := t.at(ctx, name, addr, func(leader *kafkalog.Reader) error {
 			starts, err := listOffsets(ctx, leader, kafkalog.Oldest, partitions)
 			if err != nil {
 				return err
@@ -156,7 +174,7 @@ func (t *letterTopic) read(ctx context.Context, log letterLog, span ledger.Span,
 		SkipDeleted: true,
 		Until:       func() bool { return failure != nil },
 	}
-	return kafkalog.RunAt(ctx, &t.client, t.brokers, log.topic, log.leader, func(leader *kafkalog.Reader) error {
+	return t.at(ctx, log.topic, log.leader, func(leader *kafkalog.Reader) error {
 		leader.Index = log.index
 		_, err := leader.Read(ctx, part, func(h *wire.BatchHeader, raw []byte) {
 			if failure == nil && h.BaseOffset < part.End {

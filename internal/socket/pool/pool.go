@@ -65,6 +65,14 @@ func (p *Idle[C]) Expire(before time.Time) {
 	p.drop(func(e entry[C], _ int) bool { return e.since.Before(before) })
 }
 
+// ExpireSpares is Expire, but keeps the connection to each address that was used last.
+func (p *Idle[C]) ExpireSpares(before time.Time) {
+	p.drop(func(e entry[C], newer int) bool {
+		isSpare := slices.ContainsFunc(p.all[len(p.all)-newer:], func(other entry[C]) bool { return other.addr == e.addr })
+		return isSpare && e.since.Before(before)
+	})
+}
+
 // Trim closes all connections except the most recently used ones. keep says how many stay.
 func (p *Idle[C]) Trim(keep int) {
 	p.drop(func(_ entry[C], newer int) bool { return newer >= keep })

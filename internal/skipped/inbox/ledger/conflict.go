@@ -47,6 +47,11 @@ type Decision struct {
 	isVoid bool // it does not count under the current rule
 }
 
+// covers reports whether a letter of its conflict is closed by the decision, if that holds.
+func (d *Decision) covers(l *Letter, window int64) bool {
+	return d.Keys[d.terms] == l.Keys[d.terms] && (l.isBefore(&d.Letter) || l.Time-window <= d.Time)
+}
+
 // conflict has the letters and decisions with one key.
 type conflict struct {
 	letters   []Letter // see add
@@ -75,9 +80,7 @@ func (c *conflict) add(l Letter) {
 func (c *conflict) decisionFor(l *Letter, window int64) (last *Decision) {
 	for i := range c.decisions {
 		d := &c.decisions[i]
-		isEqual := d.Keys[d.terms] == l.Keys[d.terms]
-		isInTime := l.isBefore(&d.Letter) || l.Time-window <= d.Time
-		if isEqual && isInTime && c.holds(d) && (last == nil || last.isBefore(&d.Letter)) {
+		if d.covers(l, window) && c.holds(d) && (last == nil || last.isBefore(&d.Letter)) {
 			last = d
 		}
 	}

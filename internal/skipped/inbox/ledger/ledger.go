@@ -19,14 +19,17 @@ type Ledger struct {
 
 	conflicts map[Key]*conflict // of pages[0]
 	size      int               // their letters and decisions
+	covers    covers            // of pages[0]; it outlasts a pass
 	isPartial bool              // some are missing until the next pass
+	isFull    bool              // some were left out in this pass, for lack of room
+	isResting bool              // see Rest
 	pages     []page
 	ends      map[int32]int64 // by partition: the offset after the last record of any pass
 }
 
-// New returns a ledger that keeps about limit letters and decisions in memory. With a limit of 0, it keeps all.
+// New returns a ledger that only counts, and keeps about limit open letters in memory. With a limit of 0, it keeps all records.
 func New(current Terms, window int64, limit int) *Ledger {
-	l := &Ledger{window: window, limit: limit, terms: []Terms{current}, pages: []page{{}}, ends: make(map[int32]int64)}
+	l := &Ledger{window: window, limit: limit, terms: []Terms{current}, pages: []page{{}}, ends: make(map[int32]int64), covers: newCovers()}
 	l.beginPass()
 	return l
 }
@@ -34,7 +37,7 @@ func New(current Terms, window int64, limit int) *Ledger {
 func (l *Ledger) beginPass() {
 	l.conflicts, l.size = make(map[Key]*conflict), 0
 	l.termsInPass = len(l.terms)
-	l.isPartial = false
+	l.isPartial, l.isFull, l.isResting, l.covers.hasGrown = false, false, false, false
 }
 
 // Terms returns the terms under which each letter needs a key.
@@ -42,7 +45,12 @@ func (l *Ledger) Terms() []Terms { return l.terms[:l.termsInPass] }
 
 // AddLetter adds a letter that is marked as differing.
 func (l *Ledger) AddLetter(letter Letter) {
-	l.change(&letter, func(c *conflict) { c.add(letter) })
+	if l.isResting && l.Tally().Open > MaxCount { // it can only raise the count
+		return
+	}
+	if l.note(&letter) && !l.covers.has(&letter) {
+		l.change(letter.Keys[0], func(c *conflict) { c.add(letter) })
+	}
 }
 
 // AddDecision adds a decision that was made under some terms.
@@ -51,28 +59,66 @@ func (l *Ledger) AddDecision(d Decision, made Terms) {
 	if !d.isVoid {
 		d.terms = l.indexOf(made)
 	}
-	l.change(&d.Letter, func(c *conflict) { c.decisions = append(c.decisions, d) })
+	switch key := d.Keys[0]; {
+	case !l.note(&d.Letter):
+	case l.limit == 0, l.covers.reopened[key]:
+		l.change(key, func(c *conflict) { c.decisions = append(c.decisions, d) })
+	case d.Outcome == Reopened: // the letters that it opens again are forgotten
+		l.covers.reopened[key], l.isPartial = true, true
+	case d.isVoid, d.terms >= len(d.Keys): // new terms take another pass
+	default:
+		l.covers.add(&d, l.window)
+		if l.conflicts[key] != nil {
+			l.change(key, func(c *conflict) {
+				c.letters = slices.DeleteFunc(c.letters, func(letter Letter) bool { return d.covers(&letter, l.window) })
+			})
+		}
+	}
+	if l.limit > 0 && l.covers.size() > coversPerRecord*l.limit {
+		l.split()
+	}
 }
 
-// change calls f with a record's conflict, if that is in memory.
-func (l *Ledger) change(record *Letter, f func(*conflict)) {
+// note notes a record, and reports whether its conflict belongs into memory.
+func (l *Ledger) note(record *Letter) bool {
 	key := record.Keys[0]
 	if record.Offset >= l.ends[record.Partition] {
 		l.ends[record.Partition] = record.Offset + 1
 		l.pageOf(key).isCounted = false
 	}
-	if !l.pages[0].has(key) {
-		return
-	}
+	l.isPartial = l.isPartial || l.isResting
+	return l.pages[0].has(key) && !l.isResting
+}
+
+// change calls f with a conflict, unless that has no room.
+func (l *Ledger) change(key Key, f func(*conflict)) {
 	c := l.conflicts[key]
 	if c == nil {
+		// Once one is left out, all new ones are. Otherwise a conflict could get only its later records.
+		if l.isFull = l.isFull || l.limit > 0 && l.size >= l.limit; l.isFull {
+			return
+		}
 		c = new(conflict)
 		l.conflicts[key] = c
 	}
 	l.size -= c.size()
 	f(c)
 	l.size += c.size()
-	l.fit()
+	if c.size() == 0 {
+		delete(l.conflicts, key)
+	}
+}
+
+// Bytes returns about how much memory the ledger takes.
+func (l *Ledger) Bytes() int64 {
+	const perRecord, perCover = 240, 32
+	return int64(l.size*perRecord + l.covers.size()*perCover)
+}
+
+// Rest frees that memory, and keeps the count. The next record then takes another pass.
+func (l *Ledger) Rest() {
+	l.conflicts, l.size, l.covers = make(map[Key]*conflict), 0, newCovers()
+	l.isResting, l.isPartial = true, l.isPartial || !l.pages[0].isCounted
 }
 
 // DropBefore forgets what Kafka has deleted, so that a ledger that runs for long agrees with a new one. If a decision is
@@ -88,8 +134,8 @@ func (l *Ledger) DropBefore(start Place) {
 			delete(l.conflicts, key)
 		}
 	}
-	if len(l.pages) > 1 { // the others need a new count anyway, and all may fit into one now
-		l.pages, l.isPartial = []page{{}}, true
+	if len(l.pages) > 1 || l.covers.size() > 0 || l.isResting { // these need a new count, and all may fit into one page now
+		l.pages, l.covers, l.isPartial = []page{{}}, newCovers(), true
 	}
 	l.pages[0].isCounted = false
 }

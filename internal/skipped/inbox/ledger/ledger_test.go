@@ -40,7 +40,7 @@ func (r *record) under(t Terms) string {
 func (r *record) letterFor(l *Ledger) Letter {
 	letter := Letter{Place: r.Place, Time: r.time, Topic: "payments"}
 	for _, terms := range l.Terms() {
-		letter.Keys = append(letter.Keys, Key{maphash.String(seed, r.under(terms))})
+		letter.Keys = append(letter.Keys, Key{maphash.String(seed, r.under(terms)), maphash.String(seed, r.under(terms)+".")})
 	}
 	return letter
 }
@@ -129,10 +129,10 @@ func TestASmallLedgerThatGoesOnCountsAsAPlainReading(t *testing.T) {
 		{Identity: "id", Compare: []string{"a"}}, {Identity: "id", Compare: []string{"a", "b"}},
 		{Identity: "id", Compare: []string{"b"}}, {Identity: "b", Compare: []string{"a"}},
 	}
-	for n := range uint64(40) {
+	for n := range uint64(120) {
 		dice := rand.New(rand.NewPCG(n, 0))
 		current := rules[n%4]
-		l := New(current, window, 12)
+		l := New(current, window, []int{1, 3, 12}[n%3])
 		var log []record
 		for step := range int64(70) {
 			r := record{Place: Place{dice.Int32N(2), step}, time: 7 * step, isInferred: dice.IntN(2) == 0, made: rules[dice.IntN(4)]}
@@ -142,6 +142,9 @@ func TestASmallLedgerThatGoesOnCountsAsAPlainReading(t *testing.T) {
 				start := Place{r.Partition, step / 2}
 				log = slices.DeleteFunc(log, func(r record) bool { return r.Partition == start.Partition && r.Offset < start.Offset })
 				l.DropBefore(start)
+			}
+			if dice.IntN(10) == 0 {
+				l.Rest()
 			}
 			log = append(log, r)
 			feed(l, log, len(log)-1)
@@ -169,6 +172,33 @@ func TestAFloodIsCountedInOnePassAndEndsWithItsLastDecision(t *testing.T) {
 			t.Errorf("after %d records: %d are open and %d in memory, with %d further passes", step.end, l.Tally().Open, l.size, passes)
 		}
 		from = step.end
+	}
+}
+
+// The rule may have changed since the decisions.
+func TestADecidedStormTakesTwoPassesAndThenNone(t *testing.T) {
+	const count, limit = 10 * MaxCount, 2 * MaxCount
+	rule := Terms{Identity: "id"}
+	for _, made := range []Terms{rule, {Identity: "id", Compare: []string{"sent"}}} {
+		var log []record
+		add := func(id int, outcome Outcome) {
+			log = append(log, record{Place: Place{0, int64(len(log))}, fields: map[string]string{"id": fmt.Sprint(id)}, outcome: outcome, made: made})
+		}
+		for _, outcome := range []Outcome{"", Dismissed} {
+			for id := range count {
+				add(id, outcome)
+			}
+		}
+		l := New(rule, window, limit)
+		if passes := feed(l, log, 0); passes > 2 || l.Tally().Open != 0 {
+			t.Errorf("a start finds %d open ones, with %d further passes", l.Tally().Open, passes)
+		}
+		for n, id := range []int{7, count + 1, 8, count + 2} { // retries, and new ones
+			add(id, "")
+			if passes := feed(l, log, len(log)-1); passes > 0 || l.Tally().Open != (n+1)/2 {
+				t.Errorf("after letter %d, %d are open, with %d further passes", id, l.Tally().Open, passes)
+			}
+		}
 	}
 }
 

@@ -5,9 +5,15 @@ import (
 	"slices"
 )
 
-// A wrong compare= can make millions of conflicts, and their count must still fall to zero once they are decided. So a ledger
-// that outgrows its limit divides the keys into pages. It keeps one in memory, and only the counts of the others. Another page
-// takes another pass, but only while the count is small enough to matter.
+// A wrong rule can make millions of conflicts, and their count must still fall to zero once they are decided. So a ledger with a
+// limit leaves out the letters that have no room. If too few of the others stay open, a second pass gets them. That knows all
+// decisions beforehand, so it keeps only open letters.
+//
+// Only if even the decisions have no room, it divides the keys into pages. It keeps one in memory, and only the counts of the
+// others. Another page takes other passes, but only while the count is small enough to matter.
+
+// coversPerRecord is how many decisions a page may have, for each letter of the limit.
+const coversPerRecord = 25
 
 // MaxCount is the highest exact count of a ledger with a limit.
 const MaxCount = 10_000
@@ -84,38 +90,33 @@ func (l *Ledger) pageOf(key Key) *page {
 	return &l.pages[slices.IndexFunc(l.pages, func(p page) bool { return p.has(key) })]
 }
 
-// fit keeps the ledger's memory near its limit. If the conflicts take more, it splits the current page in two, by one more
-// bit of their keys. It keeps one half, and forgets the conflicts of the other. A later pass over the records counts those;
-// see NextPass.
-func (l *Ledger) fit() {
-	if l.limit == 0 || l.size <= l.limit || len(l.conflicts) < 2 {
-		return
-	}
+// split divides the current page in two, by one more bit of their keys. Each half takes another pass.
+func (l *Ledger) split() {
 	whole := l.pages[0]
 	bit := whole.mask + 1
 	l.pages[0] = page{mask: whole.mask | bit, bits: whole.bits}
 	l.pages = append(l.pages, page{mask: whole.mask | bit, bits: whole.bits | bit})
-	for key, c := range l.conflicts {
-		if !l.pages[0].has(key) {
-			l.size -= c.size()
-			delete(l.conflicts, key)
-		}
-	}
+	l.covers, l.isPartial = newCovers(), true
 }
+
+// NeedsPass reports whether the count is outdated, even without a further record.
+func (l *Ledger) NeedsPass() bool { return l.isPartial || !l.pages[0].isCounted }
 
 // NextPass is called when the ledger has got all records. It reports whether it needs them again, from the first one on.
 func (l *Ledger) NextPass() bool {
-	if l.isPartial || l.termsInPass < len(l.terms) {
-		l.pages[0].isCounted = false
-		l.beginPass()
-		return true
+	if !l.isPartial && l.termsInPass == len(l.terms) {
+		l.countPage()
+		next := slices.IndexFunc(l.pages, func(p page) bool { return !p.isCounted })
+		switch {
+		case l.Tally().Open > MaxCount, next < 0 && !l.isFull:
+			return false
+		case !l.isFull:
+			l.pages[0], l.pages[next], l.covers = l.pages[next], l.pages[0], newCovers()
+		case !l.covers.hasGrown && !l.isResting: // another pass would leave out the same
+			l.split()
+		}
 	}
-	l.countPage()
-	next := slices.IndexFunc(l.pages, func(p page) bool { return !p.isCounted })
-	if next < 0 || l.Tally().Open > MaxCount {
-		return false
-	}
-	l.pages[0], l.pages[next] = l.pages[next], l.pages[0]
+	l.pages[0].isCounted = false
 	l.beginPass()
 	return true
 }

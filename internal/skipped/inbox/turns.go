@@ -1,0 +1,56 @@
+package inbox
+
+import (
+	"context"
+	"sync"
+)
+
+// places limits how many do something at once.
+type places chan struct{}
+
+func (p places) enter(ctx context.Context) error {
+	select {
+	case p <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (p places) leave() { <-p }
+
+// placesAtBroker leaves one for the short questions of topics that have nothing new.
+const placesAtBroker = 2*countsAtOnce + 1
+
+// brokerQueue limits the connections to one broker, however many topics have conflicts.
+type brokerQueue struct {
+	places places
+
+	mu      sync.Mutex
+	answers context.Context // it ends when the broker has failed a request; nil until somebody waits
+	fail    context.CancelCauseFunc
+}
+
+// run calls ask in its turn. If ask gets no answer, those who wait behind it fail, too. Otherwise each would wait for its own
+// timeout, while its topic may have another leader already.
+func (q *brokerQueue) run(ctx context.Context, ask func() (isAnswered bool, _ error)) error {
+	q.mu.Lock()
+	if q.answers == nil || q.answers.Err() != nil {
+		q.answers, q.fail = context.WithCancelCause(context.Background())
+	}
+	answers, fail := q.answers, q.fail
+	q.mu.Unlock()
+	select {
+	case q.places <- struct{}{}:
+	case <-answers.Done():
+		return context.Cause(answers)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer q.places.leave()
+	isAnswered, err := ask()
+	if !isAnswered && ctx.Err() == nil {
+		fail(err)
+	}
+	return err
+}
