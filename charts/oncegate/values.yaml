@@ -65,11 +65,11 @@ sidecar:
   extraVolumes: []
   # further mounts of the sidecar
   extraVolumeMounts: []
-  # resources of a sidecar; the requests suit ten Produce requests a second
+  # resources of a sidecar; the requests suit ten Produce requests a second, and a limit of 512Mi is raised where the settings need more
   resources:
     requests:
-      cpu: 50m
-      memory: 64Mi
+      cpu: 60m
+      memory: 80Mi
     limits:
       memory: 512Mi
   # whether the sidecar gets a CPU or memory limit if all other containers of its pod have one

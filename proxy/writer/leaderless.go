@@ -74,7 +74,7 @@ func (s *Set) judgeLeaderless(asking []*Writer, all []*kmsg.MetadataResponse) {
 		case isCutOff && w.link != nil && w.link.isOpen && !w.link.isOver:
 			w.link.cut()   // its batches are then no longer in flight, and fail after the next lookup
 			w.attempts = 1 // so that it does not go back there
-		case isCutOff || w.leaderless.Decide(parts, others, s.isRedpanda(), now):
+		case isCutOff || w.leaderless.Decide(parts, others, s.IsRedpanda(), now):
 			s.failUnlessInFlight(w, wire.NotLeaderOrFollower)
 		}
 	}

@@ -414,8 +414,8 @@ func (s *Set) Add(w *Writer, p *Part) {
 // usesAcks0 reports whether the part's client uses acks=0.
 func (p *Part) usesAcks0() bool { return p.Request != nil && p.Request.Acks0 }
 
-// isRedpanda goes by the cluster id, which every Redpanda begins with its name.
-func (s *Set) isRedpanda() bool { return strings.HasPrefix(s.client.Topics.ClusterID(), "redpanda.") }
+// IsRedpanda goes by the cluster id, which every Redpanda begins with its name.
+func (s *Set) IsRedpanda() bool { return strings.HasPrefix(s.client.Topics.ClusterID(), "redpanda.") }
 
 // allowRetries tells the core whether it may send again. A client that has gone may have written newer values
 // elsewhere. But one with acks=0 expects that all it has sent is stored. A client's own login reaches no other broker.
@@ -425,7 +425,7 @@ func (s *Set) allowRetries(w *Writer) {
 	// A client with its own login gets each of a former leader's errors. If all those batches were in doubt, it would
 	// wait longer than with Kafka alone, and without READ get more duplicates.
 	// Kafka's error has an offset if it has appended the batch. Redpanda's never has one, so there all are in doubt.
-	w.core.TrustsOffsets = isOwnLogin && !s.isRedpanda()
+	w.core.TrustsOffsets = isOwnLogin && !s.IsRedpanda()
 }
 
 const (

@@ -14,9 +14,10 @@ import (
 
 // MayLower reports whether batch i of the current request goes with its own acks=1 while the followers fail. Ids count as stored,
 // so they need all replicas. Where brokers check no sequence numbers, only a search keeps a batch from being stored twice,
-// and it can't see what the followers lack.
+// and it can't see what the followers lack. Redpanda's leader steps down when an idempotent write times out (its rm_stm.cc), so
+// a short timeout would cause an election for everybody.
 func (s *Step) MayLower(p *step.Request, i int) bool {
-	return s.cfg.LowerAcks && p.HasAcks1 && p.Batches[i].Rule == nil && !s.cfg.Dialer.Emulates()
+	return s.cfg.LowerAcks && p.HasAcks1 && p.Batches[i].Rule == nil && !s.cfg.Dialer.Emulates() && !s.set.IsRedpanda()
 }
 
 // allowLowering lets a part wait only briefly for the followers.

@@ -2,6 +2,7 @@ package nonidempotent_test
 
 import (
 	"fmt"
+	"math"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -97,6 +98,27 @@ func TestABatchWaitsBrieflyForASlowFollower(t *testing.T) {
 		Expect(t, "afterwards", followers.write(t, c, "r"), -1)
 		Expect(t, "log", c.Values(), "abcdefghijklmnopqr")
 	})
+}
+
+func TestRedpandaGetsNoShortTimeout(t *testing.T) {
+	t.Parallel()
+	for clusterID, isShort := range map[string]bool{"kafka": true, "redpanda.1": false} {
+		InBubble(t, func(t *testing.T, b *Bubble) {
+			broker := b.NewBroker(kfake.ClusterID(clusterID))
+			r := b.NewRigBefore(broker, broker.ListenAddrs(), Patient, raiseAuto)
+			var shortest atomic.Int32
+			shortest.Store(math.MaxInt32)
+			r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+				r.Broker.KeepControl()
+				shortest.Store(min(shortest.Load(), req.(*kmsg.ProduceRequest).TimeoutMillis))
+				return nil, nil, false
+			})
+			c := r.Dial(t)
+			c.Burst(Singles(1, -1, "a b c")...)
+			Expect(t, "log", c.Values(), "abc")
+			Expect(t, clusterID+" gets less time than the client gave", shortest.Load() < Singles(1, -1, "a")[0].TimeoutMillis, isShort)
+		})
+	}
 }
 
 // Web requests send equal messages, and wait for one second. Only the first one fails. Kafka alone stores all.

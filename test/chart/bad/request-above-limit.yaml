@@ -1,4 +1,4 @@
-# says: sidecar.resources.requests.memory is 64Mi, which is more than the limit of 48Mi
+# says: sidecar.resources.requests.memory is 80Mi, which is more than the limit of 48Mi
 sidecar:
   resources:
     limits:

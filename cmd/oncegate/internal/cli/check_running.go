@@ -72,7 +72,7 @@ func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cf
 		case settings.Keys.Store != nil && ids.Whole == 0:
 			problems = append(problems, "IDEMPOTENCY_STORE has not answered yet")
 		case ids.Rebuilding:
-			problems = append(problems, "lost ids are being read from Kafka; until that has ended, producers of their topics wait or get retriable errors")
+			problems = append(problems, "a rule's ids are being read from Kafka; until that has ended, producers of its topics may wait or get retriable errors")
 		}
 		return append(problems, letters.problems()...)
 	}

@@ -146,6 +146,21 @@ func TestOneBrokerDiesAndReturns(t *testing.T) {
 	w.expect("", false, "b")
 }
 
+func TestABrokerThatStandsStillIsNotDown(t *testing.T) {
+	w := newWorld(t)
+	w.Used("b")
+	w.run(second)
+	w.TimedOut("b", w.now, w.now)
+	w.run(100 * second)
+	w.expect("", false, "b")
+	w.isDead["a"] = true // the control has no watch that shows it alive
+	w.TimedOut("a", w.now, w.now)
+	w.expect("a", false, "b")
+	w.kill("b") // TCP's keepalive has ended its watch
+	w.TimedOut("b", w.now, w.now)
+	w.expect("ab", false)
+}
+
 func TestAllBrokersDieBeforeTheFirstClient(t *testing.T) {
 	w := newWorld(t)
 	w.kill("kafka", "a", "b", "c")
