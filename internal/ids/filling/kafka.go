@@ -158,12 +158,16 @@ func (k asker) askLeader(ctx context.Context, log *kafkalog.Reader, t *Topic, al
 	if err != nil {
 		return err
 	}
-	return listOffsets(ctx, log, max(0, since), all, func(p *partition, offset int64) {
+	err = listOffsets(ctx, log, max(0, since), all, func(p *partition, offset int64) {
 		if offset < 0 {
 			offset = committed[p]
 		}
 		p.start = min(offset, p.end)
 	})
+	if err != nil {
+		return err
+	}
+	return findDatedStarts(ctx, log, all, since)
 }
 
 // findEnds sets the end of some partitions, or their errors.

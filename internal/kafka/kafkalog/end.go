@@ -106,7 +106,11 @@ func (r *Reader) probeEnds(ctx context.Context, ends map[int32]Answer) error {
 		}
 	}
 	for len(open) > 0 {
-		answers, err := r.probe(ctx, open)
+		offsets := make(map[int32]int64)
+		for index, s := range open {
+			offsets[index] = s.next()
+		}
+		answers, err := r.fetchEach(ctx, offsets, 1)
 		if err != nil {
 			return err
 		}
@@ -131,30 +135,4 @@ func (r *Reader) probeEnds(ctx context.Context, ends map[int32]Answer) error {
 		}
 	}
 	return nil
-}
-
-// probe fetches as little as it can at the next offset of each search.
-func (r *Reader) probe(ctx context.Context, open map[int32]*endSearch) (map[int32]kmsg.FetchResponseTopicPartition, error) {
-	req, err := r.request(ctx, 0, 1)
-	if err != nil {
-		return nil, err
-	}
-	topic := &req.Topics[0]
-	part := topic.Partitions[0]
-	topic.Partitions = nil
-	for _, index := range slices.Sorted(maps.Keys(open)) {
-		part.Partition, part.FetchOffset = index, open[index].next()
-		topic.Partitions = append(topic.Partitions, part)
-	}
-	resp, err := r.withinQuota(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	answers := make(map[int32]kmsg.FetchResponseTopicPartition)
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			answers[p.Partition] = p
-		}
-	}
-	return answers, nil
 }

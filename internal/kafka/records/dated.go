@@ -6,7 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// A log does not say when a record was stored, and its timestamp may have been in the future then. So Oncegate dates such a batch.
+// A log does not say when a record was stored, and its timestamp may have been in the future then, or far in the past. So
+// Oncegate dates such a batch.
+//
 // A record's timestamp is the batch's base timestamp plus the record's delta. Producers take a record's own time for the base,
 // but any other does as well. A dated batch has the time of its write there, and that is the time of none of its records.
 // Consumers get the same records with the same timestamps. A broker that has to compress the batch anew drops the date.
@@ -35,5 +37,5 @@ func (b *Batch) Dated(now int64, compression string) ([]byte, error) {
 // Date returns the time at which a dated batch was written.
 func (b *Batch) Date() (at int64, isDated bool) {
 	isAtBase := func(r record) bool { return r.timestampDelta == 0 }
-	return b.header.BaseTimestamp, b.header.BaseTimestamp > 0 && !slices.ContainsFunc(b.records, isAtBase)
+	return b.header.BaseTimestamp, b.header.BaseTimestamp > 0 && !b.header.HasDeleteHorizon() && !slices.ContainsFunc(b.records, isAtBase)
 }

@@ -40,6 +40,7 @@ const (
 	attributeLogAppendTime = 1 << 3
 	attributeTransactional = 1 << 4
 	attributeControl       = 1 << 5
+	attributeDeleteHorizon = 1 << 6
 )
 
 // BatchHeader is the header of a record batch.
@@ -70,6 +71,9 @@ func (h *BatchHeader) LogAppendTime() bool { return h.Attributes&attributeLogApp
 
 // Transactional reports whether the batch is part of a transaction.
 func (h *BatchHeader) Transactional() bool { return h.Attributes&attributeTransactional != 0 }
+
+// HasDeleteHorizon reports whether compaction has replaced the base timestamp by the time at which the tombstones go (KIP-534).
+func (h *BatchHeader) HasDeleteHorizon() bool { return h.Attributes&attributeDeleteHorizon != 0 }
 
 // Control reports whether the batch is a transaction marker.
 func (h *BatchHeader) Control() bool { return h.Attributes&attributeControl != 0 }

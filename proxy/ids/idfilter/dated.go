@@ -10,7 +10,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
-// This file writes a batch whose timestamps are in the future with a date; see records.Batch.Dated.
+// This file writes a batch whose timestamps are in the future, or far in the past, with a date; see records.Batch.Dated.
 
 // writeDated writes a batch, with a date if it needs one, and returns it as it was sent.
 func (j *job) writeDated(to *writer.Job, batch []byte, slot core.Stamp) (sent []byte, r writer.Result) {

@@ -45,6 +45,37 @@ func TestIDsFromAClockThatIsAheadAreReadBack(t *testing.T) {
 	})
 }
 
+// twoDaysAgo is the time of an event.
+const twoDaysAgo = -48 * time.Hour
+
+func TestIDsWithOldTimestampsAreReadBack(t *testing.T) {
+	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+		before := NewRig(t, ByHeader, filling)
+		stored(t, before, aheadBy(twoDaysAgo, "a b"))
+		stored(t, before, aheadBy(twoDaysAgo, "c"))
+		Expect(t, "the message keeps its time", time.Since(before.ReadLog(t, 1)[0].Timestamp) > -twoDaysAgo, true)
+		Expect(t, "repeats", stored(t, podOn(t, before.Broker, ByHeader, store, filling), aheadBy(twoDaysAgo, "a b c")), 0)
+	})
+}
+
+func TestOldTimestampsMakeNoWindowLonger(t *testing.T) {
+	t.Parallel()
+	const window = 3 * time.Second
+	short := func(c *proxy.Config) { c.Keys.Window = window }
+	before := NewRig(t, ByHeader, filling, short)
+	for _, ids := range []string{"a b", "c", "d e f"} {
+		stored(t, before, aheadBy(twoDaysAgo, ids))
+	}
+	time.Sleep(window + 50*time.Millisecond)
+	for _, ids := range []string{"g h", "i", "j", "k l m", "n"} {
+		stored(t, before, aheadBy(twoDaysAgo, ids))
+	}
+	stored(t, before, aheadBy(0, "o"))
+	r := podOn(t, before.Broker, ByHeader, filling, short)
+	Expect(t, "repeats within the window", stored(t, r, aheadBy(twoDaysAgo, "g h i j k l m n o")), 0)
+	Expect(t, "after the window", stored(t, r, aheadBy(twoDaysAgo, "a b c d e f")), 6)
+}
+
 func TestADateCostsNoBatchThatFits(t *testing.T) {
 	t.Parallel()
 	sent := aheadBy(30*time.Minute, "a b c")
