@@ -21,6 +21,8 @@ type Difference struct {
 	Parts []string `json:"parts"` // sorted; empty if the two are equal, as after a change of the rule
 	// IsRetimed says that these are all times or traces, as those of any two attempts may be.
 	IsRetimed bool `json:"retimed"`
+	// MayMatter says that one of those may be data all the same, as a due date is.
+	MayMatter bool `json:"may_matter"`
 	// IsVague says that one of them stands for a part inside it. A rule that names it would cover more than what differs.
 	IsVague bool `json:"vague"`
 
@@ -116,6 +118,7 @@ func differenceOf(c identity.Comparison, original, skipped *Compared, nameOf fun
 	add := func(part, name string) {
 		d.Parts = append(d.Parts, name)
 		d.IsRetimed = d.IsRetimed && isRetimed(before[part], after[part])
+		d.MayMatter = d.MayMatter || before[part].mayMatter || after[part].mayMatter
 		d.IsVague = d.IsVague || name != part
 	}
 	for part, meaning := range skipped.parts {

@@ -10,6 +10,9 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/match"
 )
 
+// LooksLikeRepeats reports whether a rule may be advised to leave the parts out.
+func (d Difference) LooksLikeRepeats() bool { return d.IsRetimed && !d.MayMatter }
+
 // Group counts the conflicts that differ from their originals in the same parts.
 type Group struct {
 	Difference
@@ -56,6 +59,7 @@ func (g *Group) Add(d Difference) {
 		return
 	}
 	g.all.IsRetimed, g.all.IsVague = g.all.IsRetimed && d.IsRetimed, g.all.IsVague || d.IsVague
+	g.all.MayMatter = g.all.MayMatter || d.MayMatter
 	g.Difference = g.all
 }
 
@@ -122,7 +126,7 @@ func (all Groups) Advice(c identity.Comparison, steady string) (items []string) 
 	for _, g := range all {
 		switch {
 		case len(g.Parts) == 0:
-		case g.IsRetimed:
+		case g.LooksLikeRepeats():
 			times, isVague = append(times, g.Parts...), isVague || g.IsVague
 		default:
 			counters = append(counters, slices.DeleteFunc(slices.Clone(g.Parts), func(part string) bool { return !isCounter(part) })...)

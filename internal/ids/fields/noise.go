@@ -1,6 +1,7 @@
 package fields
 
 import (
+	"bytes"
 	"encoding/binary"
 	"regexp"
 	"slices"
@@ -51,6 +52,20 @@ func (t *Table) noiseOf(c *Column, text []byte) noise {
 		return aRandomID
 	}
 	return noNoise
+}
+
+// mayBeData reports whether a field that counts as a time or a trace can also tell two payments apart: a due date, a bank's trace
+// number, or a small number under a time's name. No advice may leave that out.
+func mayBeData(c *Column, n noise, text []byte, recordTime int64) bool {
+	const bankTrace, epochSeconds = 15, 10 // digits; the decimal ids of tracers are longer
+	isNumber := len(text) > 0 && len(bytes.Trim(text, "0123456789.-")) == 0 && c.Shape() != Time
+	switch n {
+	case aTrace:
+		return isNumber && len(text) <= bankTrace
+	case aTime:
+		return isAhead(text, recordTime) || isNumber && len(text) < epochSeconds && !partOfTime.MatchString(c.Part)
+	}
+	return false
 }
 
 // isMadeOfWords reports whether a text is a name such as OrderCreatedEventV1.

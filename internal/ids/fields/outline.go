@@ -29,6 +29,8 @@ type piece struct {
 	size   int32
 	noise  noise
 	typ    valueType
+	// mayMatter says that it has the name or the shape of noise, but may be data; see mayBeData.
+	mayMatter bool
 }
 
 // outlineLimits reach much further than those for ids: an amount may be in an order's tenth item.
@@ -38,7 +40,7 @@ var outlineLimits = identity.Limits{Candidates: 2000, Depth: 16, Items: 2000, By
 func OutlineOf(ctx context.Context, reader *identity.Reader, r *identity.Record) (Outline, error) {
 	o := Outline{key: digest(r.Key), value: reader.ContentOf(&identity.Record{Value: r.Value}), hasRest: true}
 	add := func(part string, value []byte, n noise, typ valueType) {
-		o.pieces = append(o.pieces, piece{unique.Make(part), digest(value), int32(len(value)), n, typ})
+		o.pieces = append(o.pieces, piece{unique.Make(part), digest(value), int32(len(value)), n, typ, false})
 	}
 	for _, h := range r.Headers { // not from the candidates, since an empty header can be a mark
 		add("header:"+printable.Text(string(h.Name)), h.Value, noiseOfHeader(h, r.Timestamp), typeText)
@@ -61,7 +63,9 @@ func OutlineOf(ctx context.Context, reader *identity.Reader, r *identity.Record)
 		case p.Kind == identity.KindJSON && typ != typeText: // 12.50 is 12.5
 			value, typ = identity.AppendExact(nil, text), typeNumber
 		}
-		add(p.Part, value, alone.noiseOf(c, text), typ)
+		n := alone.noiseOf(c, text)
+		add(p.Part, value, n, typ)
+		o.pieces[len(o.pieces)-1].mayMatter = mayBeData(c, n, text, r.Timestamp)
 		o.hasRest = !isField(p.Part)
 	}
 	for _, omission := range omitted {

@@ -92,6 +92,9 @@ func isDistant(text []byte, recordTime int64) bool {
 
 // isAhead reports whether a time is more than a day after a record's timestamp. A day covers all time zones.
 func isAhead(text []byte, recordTime int64) bool {
+	if recordTime <= 0 {
+		recordTime = time.Now().UnixMilli()
+	}
 	limit := time.UnixMilli(recordTime).Add(24 * time.Hour)
 	if day, err := time.Parse(time.DateOnly, string(text[:min(len(text), len(time.DateOnly))])); err == nil {
 		return day.After(limit)

@@ -16,11 +16,14 @@ import (
 var (
 	kindEnds = strings.Fields(`type typeid typename messagetypes kind event eventname eventkey msgname messagename
 		topic topicarn subject routingkey action operation operationname command commandname class classname
-		schemaid valueglobalid valuecontentid hookresource resourcestate
-		tenant tenantid account accountid merchant merchantid organizationid orgid workspaceid shopid shopdomain cesource`)
-	kindNames = strings.Fields("op name table")
-	// otherEnds have one of kindEnds, but say how a message travels.
-	otherEnds = strings.Fields("contenttype replytopic replytotopic responsetopic replysubject transaction decoratoroperation")
+		schemaid valueglobalid valuecontentid dataschema hookresource resourcestate webhooksource
+		eventcode messageintent tablename tableidentifier
+		tenant tenantid tenantname account accountid merchant merchantid customerid organizationid orgid workspaceid
+		shopid shopdomain storeid cesource`)
+	kindNames = strings.Fields("op name table task method status deleted")
+	// otherEnds have one of kindEnds, but say how a message travels, who has sent it, or how it has failed.
+	otherEnds = strings.Fields(`contenttype replytopic replytotopic responsetopic replysubject transaction decoratoroperation
+		exceptiontype consumertype devicetype authtype certsubject serviceaccount`)
 )
 
 // NamesKind reports whether a header's name says what kind of message it is, or whose.

@@ -161,7 +161,8 @@ func TestKindsAndRecordKeys(t *testing.T) {
 // The names are model-labelled, after those that providers and frameworks use.
 func TestNamesOfKindHeaders(t *testing.T) {
 	t.Parallel()
-	const kinds = `X-Shopify-Topic X-Shopify-Shop-Domain X-GitHub-Event X-Gitlab-Event X-Event-Key X-Event-Name Stripe-Account Sentry-Hook-Resource
+	const kinds = `task __deleted __dbz__physicalTableIdentifier NServiceBus.MessageIntent ce_dataschema X-WC-Webhook-Source X-Store-Id
+		X-Shopify-Topic X-Shopify-Shop-Domain X-GitHub-Event X-Gitlab-Event X-Event-Key X-Event-Name Stripe-Account Sentry-Hook-Resource
 		X-Goog-Resource-State x-amz-sns-topic-arn __TypeId__ __op __table ce_type ce_subject ce_source eventType event_type name cap-msg-name
 		NServiceBus.EnclosedMessageTypes rbs2-msg-type SOAPAction amqp_receivedRoutingKey tenant-id X-Org-Id apicurio.value.globalId`
 	const others = `traceparent tracestate b3 baggage sentry-trace sentry-transaction dd-pathway-ctx Content-Type ce_datacontenttype ce_id ce_time

@@ -24,7 +24,7 @@ type Finding struct {
 // LooksHarmless reports whether the conflicts look like repeats with a new time. A rule that only observes reads no original, so
 // it also counts repeats that only have other bytes.
 func (f Finding) LooksHarmless() bool {
-	isReal := func(g fields.Group) bool { return len(g.Parts) > 0 && !g.IsRetimed }
+	isReal := func(g fields.Group) bool { return len(g.Parts) > 0 && !g.LooksLikeRepeats() }
 	return !slices.ContainsFunc(f.Groups, isReal) && f.Groups.Count() > f.Unread
 }
 
@@ -44,7 +44,7 @@ func (f Finding) with(ctx context.Context, e *examination) Finding {
 			continue
 		}
 		f.Groups = f.Groups.With(d)
-		if !d.IsRetimed {
+		if !d.LooksLikeRepeats() {
 			continue
 		}
 		for _, r := range []*identity.Record{p.original, p.skipped} {
@@ -55,7 +55,7 @@ func (f Finding) with(ctx context.Context, e *examination) Finding {
 	times := make(fields.Differences)
 	for _, g := range f.Groups {
 		for _, part := range g.Parts {
-			if g.IsRetimed {
+			if g.LooksLikeRepeats() {
 				times[part] = fields.InTimes
 			}
 		}

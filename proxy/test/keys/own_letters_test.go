@@ -192,6 +192,7 @@ func TestAnOriginalThatCantBeReadNowIsADelay(t *testing.T) {
 				failFetches(r.Broker, c.fetchCode, c.count)
 				began := time.Now()
 				Expect(t, "code", payOnce(r.Dial(t), "a12"), c.want)
+				Expect(t, "the wait is named", hasNotice(r, notice.OriginalsLate), c.want != wire.InvalidRecord)
 				if c.want == 0 && time.Since(began) < 5*time.Second {
 					t.Errorf("the fault has lasted only for %v", time.Since(began))
 				}
