@@ -65,7 +65,8 @@ sidecar:
   extraVolumes: []
   # further mounts of the sidecar
   extraVolumeMounts: []
-  # resources of a sidecar; the requests suit ten Produce requests a second, and a limit of 512Mi is raised where the settings need more
+  # resources of a sidecar; the requests suit ten Produce requests a second, and a limit of 512Mi is
+  # raised where the settings need more
   resources:
     requests:
       cpu: 60m

@@ -50,7 +50,10 @@ func (c *Conflicts) printOne(ctx context.Context, w io.Writer, label string, r *
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "  %s\t%s\n", label, compared)
+	fmt.Fprintf(w, "  %s", label)
+	if compared != "" {
+		fmt.Fprintf(w, "\t%s\n", compared)
+	}
 	fmt.Fprintf(w, "\ttime %s, record key %s\n", idtext.Shown(idtext.Time(r.Timestamp)), idtext.DescribeBytes(r.Key))
 	fmt.Fprintf(w, "\t%s\n", idtext.Shown(idtext.Bytes(value)))
 	return nil
