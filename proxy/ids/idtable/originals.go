@@ -65,6 +65,13 @@ func (k *Keys) HasOneBatch(kb *Batch) bool {
 	return kb.Verdict.Claim.HasOneBatch()
 }
 
+// IsClaimOver is keys.Claim.Over for the batch's verdict, under the lock.
+func (k *Keys) IsClaimOver(kb *Batch) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return kb.Verdict.Claim.Over()
+}
+
 // Refuses is keys.Table.Refuses for a batch whose ids are looked up, under the lock.
 func (k *Keys) Refuses(kb *Batch) *keys.Refusal {
 	k.mu.Lock()
