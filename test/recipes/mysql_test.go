@@ -113,6 +113,8 @@ producer.override.bootstrap.servers=%[5]s
 	}
 	stopped(t, "… from MySQL", count(history, items[alone].events(t, "cud")), count(history, items[gated].events(t, "cud")))
 
+	checkNoConflicts(t, cluster)
+
 	// The page's warning: all changes of a compressed transaction have one position.
 	db.sql(t, `set binlog_transaction_compression = on;
 		begin; update items set state = 'packed' where id = 7; update items set state = 'lost' where id = 7; commit`)
@@ -120,5 +122,6 @@ producer.override.bootstrap.servers=%[5]s
 	if !items[alone].has(t, "lost") || items[gated].has(t, "lost") {
 		t.Error("the page's warning about binlog_transaction_compression does not hold")
 	}
+	expectConflicts(t, cluster)
 	p.stop(t)
 }

@@ -47,6 +47,9 @@ func TestCloudEvents(t *testing.T) {
 	} {
 		t.Run(run.before+" "+run.after, func(t *testing.T) {
 			runJob(t, c, run.label, "sales-"+run.before+"-"+run.after+"-", cloudEvents.settings(t), []string{run.before}, []string{run.after})
+			if run.before != run.after {
+				expectConflicts(t, c)
+			}
 		})
 	}
 }
@@ -67,6 +70,7 @@ func TestSchemasEvolve(t *testing.T) {
 			if slices.Sort(schemas); len(slices.Compact(schemas)) != 2 {
 				t.Error("the control's records must name two schemas")
 			}
+			expectConflicts(t, c)
 		})
 	}
 }

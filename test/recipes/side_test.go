@@ -2,6 +2,7 @@ package recipes
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -44,19 +45,31 @@ func sides(t *testing.T, c *kafka.Cluster, settings []string) [2]side {
 
 // checkNoConflicts fails if Oncegate has kept a conflict. The programs send only true repeats, so their recipe must know them.
 func checkNoConflicts(t *testing.T, c *kafka.Cluster) {
+	for _, name := range takeConflicts(t, c) {
+		t.Errorf("true repeats have counted as conflicts, and are in %s", name)
+	}
+}
+
+// expectConflicts ends a run of which the page says that it has conflicts.
+func expectConflicts(t *testing.T, c *kafka.Cluster) {
+	if len(takeConflicts(t, c)) == 0 {
+		t.Error("no conflict was kept")
+	}
+}
+
+// takeConflicts deletes the topics with conflicts, and returns their names.
+func takeConflicts(t *testing.T, c *kafka.Cluster) []string {
 	topics, err := c.Admin().ListTopics(context.Background())
 	if err != nil {
 		t.Error(err)
 	}
-	for _, name := range topics.Names() {
-		if !match.IsOwnLetters(name) {
-			continue
-		}
-		t.Errorf("true repeats have counted as conflicts, and are in %s", name)
+	names := slices.DeleteFunc(topics.Names(), func(name string) bool { return !match.IsOwnLetters(name) })
+	for _, name := range names {
 		if _, err := c.Admin().DeleteTopic(context.Background(), name); err != nil {
 			t.Error(err)
 		}
 	}
+	return names
 }
 
 // topic reads a topic straight from Kafka.

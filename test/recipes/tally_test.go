@@ -33,7 +33,7 @@ func count(meant, stored []string) tally {
 // numbers returns the names of n events.
 func numbers(n int) (names []string) {
 	for i := range n {
-		names = append(names, strconv.Itoa(i))
+		names = append(names, strconv.Itoa(i+1)) // the id 0 is not protected
 	}
 	return names
 }
