@@ -132,10 +132,10 @@ func (c *Counter) Count(ctx context.Context) (Count, error) {
 	hasNews := slices.ContainsFunc(logs, func(log letterLog) bool { return len(c.lacking(log)) > 0 }) || c.ledger.NeedsPass()
 	if hasNews {
 		counting := c.all.counting[c.rule.NeedsRegistry()]
-		if err := counting.enter(ctx); err != nil {
+		if err := counting.Acquire(ctx, 1); err != nil {
 			return Count{}, err
 		}
-		defer counting.leave()
+		defer counting.Release(1)
 	}
 	defer c.all.fitMemory(all, hasNews)
 	err = c.read(ctx, logs, others)

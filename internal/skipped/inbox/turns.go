@@ -1,30 +1,19 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"sync"
+
+	"golang.org/x/sync/semaphore"
 )
-
-// places limits how many do something at once.
-type places chan struct{}
-
-func (p places) enter(ctx context.Context) error {
-	select {
-	case p <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-func (p places) leave() { <-p }
 
 // placesAtBroker leaves one for the short questions of topics that have nothing new.
 const placesAtBroker = 2*countsAtOnce + 1
 
 // brokerQueue limits the connections to one broker, however many topics have conflicts.
 type brokerQueue struct {
-	places places
+	places *semaphore.Weighted
 
 	mu      sync.Mutex
 	answers context.Context // it ends when the broker has failed a request; nil until somebody waits
@@ -40,14 +29,13 @@ func (q *brokerQueue) run(ctx context.Context, ask func() (isAnswered bool, _ er
 	}
 	answers, fail := q.answers, q.fail
 	q.mu.Unlock()
-	select {
-	case q.places <- struct{}{}:
-	case <-answers.Done():
-		return context.Cause(answers)
-	case <-ctx.Done():
-		return ctx.Err()
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(answers, cancel)()
+	if q.places.Acquire(waiting, 1) != nil {
+		return cmp.Or(ctx.Err(), context.Cause(answers))
 	}
-	defer q.places.leave()
+	defer q.places.Release(1)
 	isAnswered, err := ask()
 	if !isAnswered && ctx.Err() == nil {
 		fail(err)
