@@ -63,9 +63,11 @@ func (t *letterTopic) survey(ctx context.Context) (id [16]byte, logs []letterLog
 	}
 	for _, name := range t.names {
 		found, err := t.brokers.LookUp(ctx, leaders.Question{Topic: name, NeedsWitness: needsWitness})
-		// Few users keep their rights on a former topic, and Kafka also denies one that is missing.
+		// Kafka also denies a topic that is missing, and few users have rights on a former one. But one that was read may have
+		// open conflicts.
 		isDenied := errors.Is(err, sarama.ErrTopicAuthorizationFailed)
-		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) || isDenied && match.IsFormerLetters(name) {
+		if errors.Is(err, sarama.ErrUnknownTopicOrPartition) || isDenied && match.IsFormerLetters(name) && !slices.Contains(t.readable, name) {
+			t.readable = slices.DeleteFunc(t.readable, func(other string) bool { return other == name })
 			continue
 		}
 		if err != nil {
