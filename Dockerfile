@@ -18,8 +18,10 @@ ARG COMMIT=unknown
 ENV CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH
 RUN packaging/build.sh /oncegate "$VERSION" "$COMMIT"
 RUN packaging/licenses.sh /licenses
+# Any user can make the default STATE_DIR here, which is then private.
+RUN mkdir -p /state/var/lib/oncegate && chmod 1777 /state/var/lib/oncegate
 
-# The image holds only the binary, trusted CA certificates and licences. `make release` writes the
+# The image holds only the binary, CA certificates, licences and a directory for state. `make release` writes the
 # same image without Docker, by packaging/tools/image.
 #   docker build --build-arg VERSION=1.2.3 --build-arg COMMIT=$(git rev-parse HEAD) -t oncegate .
 FROM scratch
@@ -33,6 +35,8 @@ LABEL org.opencontainers.image.title="oncegate" \
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /licenses /licenses
 COPY --from=build /oncegate /oncegate
+COPY --from=build /state/ /
+ENV XDG_STATE_HOME=/var/lib
 # A number, not a name: for runAsNonRoot, Kubernetes can't look up a name, since
 # the image has no /etc/passwd.
 USER 65532:65532

@@ -23,11 +23,6 @@ func TestRules(t *testing.T) {
 			datadriven.RunTest(t, path, (&memoryDialogue{m: NewMemory(6, 0)}).run)
 			return
 		}
-		if strings.Contains(path, "loans") {
-			d := &loanDialogue{table: NewTable(NewWindow(16))}
-			datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string { return d.run(t, td) })
-			return
-		}
 		d := &dialogue{table: NewTable(NewWindow(4))}
 		datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string { return d.run(t, td) })
 	})

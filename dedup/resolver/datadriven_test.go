@@ -46,7 +46,7 @@ func play(t *testing.T, td *datadriven.TestData, r *Resolver) {
 		*r = New(Task{
 			Goal: Goal(goal), From: 10, Slot: produceerr.Mixed, Repeat: Repeat(slices.Index(repeats, repeat)),
 			SuccessIsProof: has("success-is-proof"), Resent: has("resent"), MustAddWriter: has("add-writer"), MayBeForgotten: has("forgotten"), Emulated: has("emulated"),
-			ReusesProducerID: has("reused-producer-id"), Joined: has("joined"), UsesClientLogin: has("client-login"), InOtherPartition: has("other-partition"),
+			UsesClientLogin: has("client-login"), InOtherPartition: has("other-partition"),
 			MayLackRead: has("client-login") || has("may-lack-read"), HasAllRecords: has("all-records"),
 		})
 		return

@@ -26,10 +26,6 @@ var (
 	logins    = small{owner: "ab", takers: []string{"a", "b"}, task: Task{UsesClientLogin: true, InOtherPartition: true}, faults: 1}
 	// Only records that were meant for the slot are written into it, so a batch of the owner's size has them all.
 	whole = small{owner: "ab", takers: []string{"ab", "a"}, task: Task{UsesClientLogin: true}, faults: 1}
-	// A borrowed slot counts as empty if the broker refuses it and the log has nothing there. That is wrong if
-	// the refusal was for a batch that is lost with its leader, and a late copy arrives afterwards. The records
-	// are then stored twice. So no leader is lost in this world.
-	borrowed = small{owner: "ab", takers: []string{"a", "ab"}, task: Task{ReusesProducerID: true}, faults: 1}
 )
 
 // Each result is true, and stays so. No slot is filled twice. Without further faults, each taker comes to an end.
@@ -38,7 +34,7 @@ func TestModelCheck_Slow(t *testing.T) {
 	t.Parallel()
 	worlds := map[string]small{
 		"equal retries": same, "parts": parts, "overlapping retries": overlap, "counted writers": counted, "expired state": expired,
-		"after a kill": restarted, "own logins": logins, "a whole retry": whole, "a borrowed id": borrowed,
+		"after a kill": restarted, "own logins": logins, "a whole retry": whole,
 	}
 	for name, s := range worlds {
 		if *full {

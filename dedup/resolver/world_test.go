@@ -50,7 +50,6 @@ type world struct {
 	held      write // what the leader has in the slot; no records for nothing
 	committed bool
 	forgotten bool    // the broker has no state of the producer
-	fenced    bool    // the producer has begun a new epoch
 	late      []write // copies that may still arrive
 	writers   int     // as the shared store counts them
 	closed    bool
@@ -100,7 +99,7 @@ func (w *world) clone() *world {
 }
 
 func (w *world) key() string {
-	return fmt.Sprint(w.faultsLeft, w.held, w.committed, w.forgotten, w.fenced, w.late, w.writers, w.closed, w.all)
+	return fmt.Sprint(w.faultsLeft, w.held, w.committed, w.forgotten, w.late, w.writers, w.closed, w.all)
 }
 
 func (w *world) done() bool {
@@ -111,8 +110,6 @@ func (w *world) done() bool {
 // batch is committed.
 func (w *world) arrive(c write) (code int16) {
 	switch {
-	case w.fenced:
-		return 47
 	case w.held.records == "":
 		w.held = c
 	case w.forgotten:
@@ -154,16 +151,11 @@ func (w *world) actions() []model.Action {
 	}
 	if w.held.records != "" && !w.committed {
 		resp.add("the followers catch up", func() { w.committed = true })
-		if !w.task.ReusesProducerID { // see the worlds
-			resp.fault("the leader is lost with its batch", func() { w.held = write{} })
-		}
+		resp.fault("the leader is lost with its batch", func() { w.held = write{} })
 	}
 	isAtRest := len(w.late) == 0 && !slices.ContainsFunc(w.all, func(t taker) bool { return t.r != w.fresh(t) })
 	if w.task.MayBeForgotten && w.committed && !w.forgotten && isAtRest {
 		resp.add("a day passes", func() { w.forgotten = true })
-	}
-	if w.task.ReusesProducerID && !w.fenced {
-		resp.fault("the producer begins a new epoch", func() { w.fenced = true })
 	}
 	if w.task.MustAddWriter && w.writers == 0 && !w.closed {
 		resp.add("the slot is closed", func() { w.closed = true })

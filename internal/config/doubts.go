@@ -46,7 +46,7 @@ func (c *Config) doubts() (warnings []string) {
 	if clean, err := input.CleanPath(c.StateDir); err == nil && clean != c.StateDir && find("STATE_DIR").literalDoubt(c.StateDir) == "" {
 		warnings = append(warnings, fmt.Sprintf("STATE_DIR: a folder with the exact name %q exists, so Oncegate uses it; to use %q, stop Oncegate and move the folder there", c.StateDir, clean))
 	} else if switchErr == nil || wordErr == nil {
-		warnings = append(warnings, fmt.Sprintf("STATE_DIR=%s is a folder of that name, not a switch: write a path, or remove the setting to keep nothing on disk", c.StateDir))
+		warnings = append(warnings, fmt.Sprintf("STATE_DIR=%s is a folder of that name, not a switch: write a path, or remove the setting", c.StateDir))
 	}
 	if c.AdvertisedHost != "" && unspecified(c.AdvertisedHost) {
 		warnings = append(warnings, fmt.Sprintf("ADVERTISED_HOST=%s sends clients to their own machine: set it to the name under which they reach Oncegate", c.AdvertisedHost))

@@ -36,7 +36,7 @@
 // # Keys
 //
 // Each seed has two more plans, in which the topic has idempotency keys (keyplan_test.go). In one the
-// keys are in memory, with or without STATE_DIR. In the other, up to three Oncegates share a store,
+// keys are in memory, with a STATE_DIR that lasts, or that each restart loses. In the other, up to three Oncegates share a store,
 // which can be slow, cut off, down or emptied (store_test.go). The applications repeat keys of other
 // producers, sessions and partitions. All records with one key are one message, and the referee counts
 // messages (ledger_test.go):
@@ -44,9 +44,7 @@
 //   - lost, early: when a message is acknowledged, it is in the log. So is one with acks=0, unless a
 //     fault has struck.
 //   - twice: it is there once. It may be there once for each send if the keys were lost, if the store
-//     was down and IDEMPOTENCY_STORE_DOWN is forward, or if it has acks=0 and a fault has struck. A
-//     restart without STATE_DIR is no excuse for a retry that Kafka alone would have recognised, unless
-//     it looks like a new message behind the window (looksNewAgain).
+//     was down and IDEMPOTENCY_STORE_DOWN is forward, or if it has acks=0 and a fault has struck.
 //   - astray: it is in a partition to which it was sent.
 //   - order: a client gets no success for a batch while an earlier one is missing, and the records
 //     whose keys only it has are stored in its order.

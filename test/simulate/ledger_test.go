@@ -4,9 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/oncegate/oncegate/internal/kafka/records"
-	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // ledger is the referee's book for a topic with keys. It has an entry for each message. All records
@@ -19,7 +16,6 @@ type entry struct {
 	keyless    bool
 	records    int      // of the applications
 	arrivals   int      // how often it has reached a proxy
-	alone      int      // how many copies Kafka alone could have stored
 	unasked    int      // arrivals with acks=0
 	owed       bool     // it must be in the log
 	restarts   int      // how often a process has lost its key
@@ -73,11 +69,6 @@ func (w *world) keysArrived(b *clientBatch) {
 		if b.reached == 0 {
 			e.records++
 		}
-		// If a producer repeats keys, Kafka no longer has its sequences. They are all that tells
-		// the retry of a record without a key.
-		if p := b.c.plan; b.reached == 0 || !p.idempotent || e.keyless && p.ids != ownIDs || w.looksNewAgain(b, i) {
-			e.alone++
-		}
 		if b.c.plan.noAcks {
 			e.unasked++
 		}
@@ -87,27 +78,6 @@ func (w *world) keysArrived(b *clientBatch) {
 		}
 	}
 	b.reached = w.now()
-}
-
-// looksNewAgain reports whether a new process can't tell the retry of a record from an equal message that
-// comes behind the window, and must be stored. The rule is by content, and the timestamps don't lie in the window.
-// And a repeat was left out after the producer's first stored batch, so the log has the record under a lower sequence.
-func (w *world) looksNewAgain(b *clientBatch, i int) bool {
-	if w.plan.keys.by != records.ByContent || b.c.plan.times == current {
-		return false
-	}
-	hasBegun := false
-	for _, raw := range w.log.partitions[b.part.index].batches {
-		h, _ := wire.PeekBatch(raw)
-		if h.ProducerID != b.c.pid {
-			continue
-		}
-		if hasBegun && h.LastSequence() < b.first && slices.Contains(values(raw), b.values[i]) {
-			return true
-		}
-		hasBegun = true
-	}
-	return false
 }
 
 // storeLost notes that the store has lost keys. Each message that came before may be stored once more, unless its key is
@@ -138,8 +108,7 @@ func (w *world) memoryLost() {
 
 // allowed returns how many duplicates of a message the promise allows.
 func (w *world) allowed(e *entry) int {
-	// A restart is no excuse for a retry that Kafka alone would have recognised.
-	n := e.excused + min(e.restarts, max(0, e.alone-1))
+	n := e.excused + e.restarts
 	most := max(0, e.arrivals-1)
 	if w.lossy > 0 { // after a fault, a batch with acks=0 may be forwarded as it came
 		n += e.unasked

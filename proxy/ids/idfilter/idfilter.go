@@ -138,7 +138,7 @@ func (s *Step) ChooseRules(p *step.Request) error {
 // applied, it clears Rule, or refuses the batch. It fails only if the connection has ended.
 //
 // Such a batch gets one of Oncegate's producer ids, even if the client has its own. So a retry can be written into the same
-// slot later, whoever sends it. See reuse.go for the exception.
+// slot later, whoever sends it.
 func (s *Step) ReadIDs(p *step.Request) error {
 	for i := range p.Batches {
 		part, b := &s.view.Partitions[i], &p.Batches[i]

@@ -6,13 +6,17 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/keys"
 	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/test/steptest"
 )
 
 func TestCountingAllocatesNothing(t *testing.T) {
 	w := steptest.NewWorld(t)
-	k, err := idtable.New(idtable.Config{Rules: []idtable.Rule{{Topics: steptest.Topic, By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20})
+	k, err := idtable.New(idtable.Config{
+		Rules:  []idtable.Rule{{Topics: steptest.Topic, By: records.ByHeader, Header: "id"}},
+		Window: time.Hour, Bytes: 1 << 20, Journal: journal.Config{Dir: t.TempDir(), Log: w.Common.Log},
+	})
 	steptest.Expect(t, "error", err, nil)
 	t.Cleanup(k.Close)
 	c, s := w.Connect(), new(Step)

@@ -1,6 +1,7 @@
 package idtable
 
 import (
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -206,13 +207,30 @@ func (r *Rules) OfName(name []byte) *Rule {
 const maxRemembered = 10_000
 
 // SetRules replaces the current rules. No id is lost.
-func (k *Keys) SetRules(all []Rule) {
+func (k *Keys) SetRules(all []Rule) error {
+	if err := k.checkDurable(all); err != nil {
+		return err
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.rulesChanged.Store(true)
 	k.rules.Store(newRules(all, k.Window))
 	k.reshare(time.Now().UnixMilli())
 	k.filler.RulesChanged()
+	return nil
+}
+
+var errNotDurable = errors.New("an enforced rule needs STATE_DIR or IDEMPOTENCY_STORE, or a retry is stored twice after a kill: " +
+	"set one of them, and restart Oncegate")
+
+// checkDurable refuses to enforce a rule whose claims would end with the process. Only a claim tells a retry into which slot it
+// must go.
+func (c *Config) checkDurable(all []Rule) error {
+	isEnforced := func(r Rule) bool { return r.Enforced() }
+	if c.Store == nil && c.Journal.Dir == "" && slices.ContainsFunc(all, isEnforced) {
+		return errNotDurable
+	}
+	return nil
 }
 
 // Rules returns the current rules.

@@ -52,7 +52,7 @@ func TestJoiningNeedsTheRightToRead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := logIn(t, c.rights, c.batch)
-			joins, err := l.CheckJoin(&l.view.Partitions[0], false, func() bool { return true })
+			joins, err := l.CheckJoin(&l.view.Partitions[0], func() bool { return true })
 			Expect(t, "error", err, nil)
 			Expect(t, "joined", joins, c.joins)
 			Expect(t, "the user is told", len(l.client.Common.Notices.All()) > 0, !c.joins)
@@ -77,7 +77,7 @@ func TestJoiningNeedsReadForOncegatesUser(t *testing.T) {
 		l := logIn(t, rights, Sequenced(7, 0, "a"))
 		l.client.SASLPassthrough.Store(false)
 		l.store = k.KeyStore()
-		joins, err := l.CheckJoin(&l.view.Partitions[0], false, func() bool { return true })
+		joins, err := l.CheckJoin(&l.view.Partitions[0], func() bool { return true })
 		Expect(t, "error", err, nil)
 		Expect(t, "joined", joins, want)
 	}

@@ -113,7 +113,7 @@ func TestBatchesWithAndWithoutACodecAreJoined(t *testing.T) {
 }
 
 func TestABacklogWithRecordsWithoutIDsIsJoined(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, idempotent := range []bool{false, true} {
 			r := NewStrictRig(t, 1<<20, store)
 			c, pid := r.Dial(t), int64(-1)
@@ -141,7 +141,7 @@ func mixedSingles(words string) (all []*kmsg.ProduceRequest) {
 // one, or in one batch with new records.
 func TestRecordsWithoutIDsInABacklogAreStoredOnce(t *testing.T) {
 	const backlog = "a A b B c C d D eE f F"
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, c := range []struct {
 			retry   []string // the bursts
 			offsets []int64  // nil if some may be unknown
@@ -186,7 +186,7 @@ func TestRecordsWithoutIDsInABacklogAreStoredOnce(t *testing.T) {
 // The batch gets an error that leaves its outcome open, and is not stored. Its retry has as many values without
 // an id as records with one. If those were written into its slot, the broker would take the others for stored.
 func TestValuesWithoutIDsNeverFillASlotWithIDs(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := NewRig(t, ByHeader, store)
 		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			return Refusal(req, InDoubt), nil, true
@@ -315,7 +315,7 @@ func missAnswers(t *testing.T, received int) *Rig {
 
 // The writer follows the leader with the same slot. So a leader change costs no error, and no producer id.
 func TestALeaderChangeStaysHidden(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		broker := NewBroker(t, kfake.NumBrokers(2))
 		r := NewRigBefore(t, broker, broker.ListenAddrs()[:1], ByHeader, store)
 		r.BrokerAddr = r.Addr().String()

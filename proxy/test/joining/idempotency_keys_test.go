@@ -21,7 +21,7 @@ import (
 )
 
 func TestWaitingRequestsShareTheirRoundTrips(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, idempotent := range []bool{false, true} {
 			r := NewStrictRig(t, 1<<20, store)
 			send := func() [][]Answer {
@@ -33,11 +33,7 @@ func TestWaitingRequestsShareTheirRoundTrips(t *testing.T) {
 			}
 			want := [][]Answer{{{0, 0, 0}}, {{0, 0, 1}}, {{0, 0, 3}}, {{0, 0, 0}}, {{0, 0, 4}}}
 			Expect(t, "answers", send(), want)
-			if r.Keys.AreVolatile() && idempotent { // the first repeat goes alone; see keys.Verdict.LeavesStep
-				Expect(t, "fewer requests upstream", r.Produces.Load() < 4, true)
-			} else {
-				Expect(t, "requests upstream", r.Produces.Load(), 1)
-			}
+			Expect(t, "requests upstream", r.Produces.Load(), 1)
 			r.Questions.Store(0)
 			Expect(t, "answers to the repeats", send(), want)
 			Expect(t, "at most two questions", r.Questions.Load() <= 2, true)
@@ -50,7 +46,7 @@ func TestWaitingRequestsShareTheirRoundTrips(t *testing.T) {
 
 // Whatever waits gets the answers that it would get one after the other, and leaves the same log and counts.
 func TestTogetherIsAsOneAfterTheOther(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		var saved int32
 		for seed := range uint64(6) {
 			reject := func(c *proxy.Config) { c.Keys.Rules[0].RejectConflicts = seed%3 == 0 }
@@ -137,7 +133,7 @@ func describeLog(r *Rig, t *testing.T) (all []string) {
 }
 
 func TestARefusedRecordFailsOnlyItsOwnBatch(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := NewStrictRig(t, 1<<20, store)
 		got := r.Dial(t).Burst(Singles(1, -1, "a b c d! e f g")...)
 		Expect(t, "answers", slices.Concat(got...), []Answer{{0, 0, 0}, {0, 0, 1}, {0, 0, 2}, {0, wire.InvalidRecord, -1}, {0, 0, 3}, {0, 0, 4}, {0, 0, 5}})
@@ -169,7 +165,7 @@ func TestTheLimitOfSizeIsLearnt(t *testing.T) {
 
 // The same key waits for two partitions. Nobody gets an error for that.
 func TestAKeyWaitsForTwoPartitions(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := NewStrictRig(t, 1<<20, store)
 		var all []*kmsg.ProduceRequest
 		for i, word := range []string{"a", "b", "bc", "ad"} {
@@ -184,7 +180,7 @@ func TestAKeyWaitsForTwoPartitions(t *testing.T) {
 
 // The answer to a joined batch is lost, or is an error after the append. Its parts come again, in any grouping.
 func TestPartsOfAnUnansweredBatch(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, size := range []int{1, 2, 4} {
 			r, l := NewLyingRig(t, func(_, answer []byte) ([]byte, bool) { return ErrorInstead(answer, InDoubt), false }, ByHeader, store)
 			c := r.Dial(t)
@@ -280,7 +276,7 @@ func TestRequestsWaitBehindTLS(t *testing.T) {
 
 // A client with acks=0 would fall behind without end if batches without ids had to go alone.
 func TestWithoutAcksBatchesWithoutIDsAreJoined(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := NewStrictRig(t, 1<<20, store)
 		c := r.Dial(t)
 		c.Burst(Singles(0, -1, "a X b X a Y c")...)

@@ -32,7 +32,7 @@ func TestAClockThatWasAheadMakesNoWindowLonger(t *testing.T) {
 }
 
 func TestIDsFromAClockThatIsAheadAreReadBack(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		before, sent := NewRig(t, ByHeader, filling), aheadBy(30*time.Minute, "a b c")
 		sent.Older = 7
 		stored(t, before, sent)
@@ -49,7 +49,7 @@ func TestIDsFromAClockThatIsAheadAreReadBack(t *testing.T) {
 const twoDaysAgo = -48 * time.Hour
 
 func TestIDsWithOldTimestampsAreReadBack(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		before := NewRig(t, ByHeader, filling)
 		stored(t, before, aheadBy(twoDaysAgo, "a b"))
 		stored(t, before, aheadBy(twoDaysAgo, "c"))

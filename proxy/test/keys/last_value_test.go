@@ -81,7 +81,7 @@ func lastValues(r *Rig, t *testing.T) map[string]string {
 
 // Rows are deleted and written again. One batch gets an error, and its retry is grouped with the next rows.
 func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, stored := range []bool{false, true} {
 			r, l := NewLyingRig(t, WithCode(InDoubt), ByHeader, store)
 			c := r.Dial(t)
@@ -108,7 +108,7 @@ func TestATombstoneWaitsForTheStoreToo(t *testing.T) {
 
 // The retry ends with the tombstone in any case, so the value before it is not needed again.
 func TestAValueBeforeItsTombstoneIsStoredOnce(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := NewRig(t, ByHeader, store)
 		for range 2 {
 			Expect(t, "code", r.Dial(t).Produce(rows("k=1#1 k"))[0].Code, 0)
@@ -120,7 +120,7 @@ func TestAValueBeforeItsTombstoneIsStoredOnce(t *testing.T) {
 
 // A known value comes after one without an id. It is stored again only where the last value counts, or may count.
 func TestAValueWithoutAnIDUndoesNoLaterValue(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, c := range []struct{ policy, precaution, values string }{
 			{"compact", "", "onon"},
 			{"delete", idtable.PrecautionOn, "onon"},
@@ -160,7 +160,7 @@ func refuseSettings(r *Rig, with *kerr.Error) (allow func()) {
 // An ordinary topic has payments, and logins without an id under the same record key. Neither equal logins nor those from
 // before Oncegate's start let a payment's repeat through.
 func TestEventsWithoutIDsLetNoRepeatThrough(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, age := range []time.Duration{0, time.Minute} {
 			r := newTopicRig(t, "delete", store)
 			for _, words := range []string{"k=p#1", "k=l", "k=l", "k=p#1", "k=l k=p#1"} {

@@ -64,7 +64,7 @@ func awaitAnswer(t *testing.T, r *Rig, word, want string) {
 }
 
 func TestLookupTellsWhatTheTopicHas(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := NewRig(t, ByHeader, store, filling, keepingConflicts)
 		awaitAnswer(t, r, "k=other#b", "new, send")
 		before := time.Now()

@@ -25,7 +25,7 @@ func rerunJob(t *testing.T, r *Rig, key string) string {
 }
 
 func TestPrecautionHoldsOnANewTopic(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		Expect(t, "the last value", rerunJob(t, newTopicRig(t, "compact", store), "k"), "2")
 	})
 }

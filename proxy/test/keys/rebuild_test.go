@@ -172,7 +172,7 @@ func TestRebuildBehindATimestampThatWasAhead(t *testing.T) {
 
 // A timestamp far ahead does not say when its message was stored. Its window may be over, and no reading may bring its id back.
 func TestRebuildRevivesNoIDFromTheFuture(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		before, ahead := NewRig(t), time.Now().Add(time.Hour).UnixMilli()
 		future, present := Plain(0, "a", ahead), Plain(0, "b", Recent)
 		future.IDs, present.IDs = "1", "2"

@@ -24,7 +24,7 @@ func newTopicRig(t *testing.T, policy string, store func(*proxy.Config)) *Rig {
 
 // Oncegate has not seen the id of a row's first value, and knows that of its second. A program sends both again.
 func TestReplayFromBeforeTheWindowEndsWithItsLastValue(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, c := range []struct {
 			policy string
 			replay []string // its batches
@@ -66,7 +66,7 @@ func TestReplayAfterAStartWithAnOldStore(t *testing.T) {
 
 // A batch with two values of a row gets an error. Its retry over the same connection is no replay.
 func TestRetryOnACompactedTopicIsStoredOnce(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := newTopicRig(t, "compact", store)
 		c := r.Dial(t)
 		refuseNext(r, InDoubt)

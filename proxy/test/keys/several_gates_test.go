@@ -82,7 +82,7 @@ func TestOldRecordOutlivesARestart(t *testing.T) {
 
 // A job's first value has failed, and its second is stored. Then the job runs again.
 func TestJobRunsAgain(t *testing.T) {
-	Wherever(t, func(t *testing.T, store func(*proxy.Config)) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, c := range []struct{ policy, precaution, last string }{
 			{"delete", idtable.PrecautionOn, "2"}, {"compact", idtable.PrecautionOn, "2"}, {"compact", "", "2"},
 			{"delete", "", "1"}, {"compact", idtable.PrecautionOff, "1"},

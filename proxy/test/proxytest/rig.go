@@ -94,6 +94,7 @@ func StartRig(t *testing.T, up upstream.Config, broker *kfake.Cluster, change ..
 	for _, c := range change {
 		c(&cfg)
 	}
+	GiveStateDir(t, &cfg)
 	cluster = cfg.Cluster
 	p, err := proxy.Start(cfg)
 	if err != nil {

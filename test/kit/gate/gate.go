@@ -58,6 +58,7 @@ func Launch(t testing.TB, binary string, upstream []string, advertise string, en
 		fmt.Sprintf("BROKER_LISTEN_COUNT=%d", BrokerPorts),
 		"ADVERTISED_HOST=" + advertise,
 		"ADMIN_ADDRESS=" + g.Admin,
+		"XDG_STATE_HOME=" + t.TempDir(),
 		"LOG_FORMAT=console", "LOG_LEVEL=debug",
 	}, env...)
 	t.Cleanup(func() { g.end(t) })

@@ -6,13 +6,11 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/config"
 	"github.com/oncegate/oncegate/internal/config/input"
-	"github.com/oncegate/oncegate/internal/store/journal"
 )
 
 const configUsage = `oncegate config prints each setting and where its value comes from. Settings are
@@ -96,28 +94,4 @@ func filesMayHelp(env config.Environ) bool {
 		given[name] = value
 	}
 	return len(config.FaultsElsewhere(given, true)) == 0
-}
-
-// tryStateDir returns an error if no file can be created in dir. It creates dir if needed. A full disk is no error, since
-// Oncegate starts on one.
-func tryStateDir(dir string) error {
-	if dir == "" {
-		return nil
-	}
-	if err := createIn(dir); err != nil && !journal.IsDiskFull(err) {
-		return fmt.Errorf("STATE_DIR can't be used: %w", err)
-	}
-	return nil
-}
-
-// createIn creates a file in dir, and removes it.
-func createIn(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(dir, "try-")
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Close(), os.Remove(f.Name()))
 }

@@ -46,8 +46,9 @@ Find an id, try the rule, and start Oncegate with it:
     oncegate audit --topic payments --suggest
     export IDEMPOTENCY_KEYS='payments json:id enforce'
     oncegate check kafka
-    STATE_DIR=/var/lib/oncegate oncegate
+    oncegate
 
-STATE_DIR keeps the ids across a restart. Several Oncegates need IDEMPOTENCY_STORE instead.
+The ids outlive a restart in STATE_DIR, by default under ~/.local/state/oncegate.
+Several Oncegates need IDEMPOTENCY_STORE instead.
 On Kubernetes, an enforced rule always needs that setting: a URL, or memory for a single pod.
 `

@@ -19,7 +19,7 @@ import (
 type rulesFile struct {
 	env  config.Environ
 	cfg  *config.Config
-	use  func(config.KeyRules) // is called when the rules have changed
+	use  func(config.KeyRules) error // is called when the rules have changed
 	page *telemetry.Warnings
 	log  *zap.Logger
 
@@ -63,7 +63,12 @@ func (f *rulesFile) refresh() {
 	if f.cfg.IdempotencyKeysFile == "" {
 		return
 	}
-	if err := f.cached.Refresh(f.read, string(f.cfg.IdempotencyKeysFile)); err != nil {
+	err := f.cached.Refresh(f.read, string(f.cfg.IdempotencyKeysFile))
+	hasChanged := err == nil && !slices.Equal(f.cached.Value, f.current)
+	if hasChanged {
+		err = f.use(f.cached.Value)
+	}
+	if err != nil {
 		f.warnOfFault(err)
 		return
 	}
@@ -71,9 +76,8 @@ func (f *rulesFile) refresh() {
 	if f.page.End(brokenRules) {
 		f.log.Info("IDEMPOTENCY_KEYS_FILE can be used again")
 	}
-	if !slices.Equal(f.cached.Value, f.current) {
+	if hasChanged {
 		f.current = f.cached.Value
-		f.use(f.current)
 		f.log.Info("IDEMPOTENCY_KEYS_FILE has changed; the new rules are used", zap.Stringer("rules", f.current))
 		logKeyRules(f.current, f.log)
 		warnOfRules(f.current, f.page, f.log)

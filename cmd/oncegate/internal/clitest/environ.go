@@ -19,9 +19,13 @@ var environs = struct {
 
 // Set sets variables, as NAME=value, for the commands of a test and its subtests. Unlike t.Setenv, it suits parallel tests.
 func Set(t *testing.T, variables ...string) {
+	needsHome := len(Environ(t)) == 0
 	environs.Lock()
 	defer environs.Unlock()
 	own, isKnown := environs.byTest[t.Name()]
+	if needsHome { // for the default of STATE_DIR
+		own = own.With("XDG_STATE_HOME=" + t.TempDir())
+	}
 	environs.byTest[t.Name()] = own.With(variables...)
 	if !isKnown {
 		t.Cleanup(func() {

@@ -21,7 +21,7 @@ func GateBefore(t *testing.T, broker string, settings ...string) string {
 	}
 	listen := fmt.Sprintf("127.0.0.1:%d", port)
 	settings = append(settings, "UPSTREAM_BROKERS="+broker, "LISTEN_ADDRESS="+listen, "BROKER_LISTEN_COUNT=1", fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d", port+3))
-	serve(t, settings)
+	serve(t, append(settings, "XDG_STATE_HOME="+t.TempDir()))
 	client := Producer(t, listen)
 	wait.Until(t, "it listens", func() bool { return client.Ping(t.Context()) == nil })
 	return listen

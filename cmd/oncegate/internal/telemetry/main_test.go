@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/kafka"
@@ -50,6 +51,9 @@ func newRig(t *testing.T, change ...func(*proxy.Config)) *rig {
 	}
 	for _, c := range change {
 		c(&cfg)
+	}
+	if cfg.Keys.Journal.Dir == "" {
+		cfg.Keys.Journal = journal.Config{Dir: t.TempDir(), Log: cfg.Log}
 	}
 	p, err := proxy.Start(cfg)
 	if err != nil {
