@@ -11,12 +11,12 @@ PRODUCT := . ./cmd/... ./dedup/... ./internal/... ./proxy/... ./upstream/...
 # These are slow to test, and no record passes through them.
 ACCESSORIES := ./cmd/oncegate/internal/inject ./cmd/oncegate/internal/demo ./cmd/oncegate/internal/ui
 # These mostly wait. They begin first, so that no core is idle at the end.
-WAITING := ./cmd/oncegate/internal/cli ./proxy/test/keys ./cmd/oncegate/internal/telemetry ./proxy/test/joining ./internal/store/redisstore
+WAITING := ./cmd/oncegate/internal/cli ./proxy/test/ids ./cmd/oncegate/internal/telemetry ./proxy/test/joining ./internal/store/redisstore
 UNITS = $(WAITING) $(call others,$(PRODUCT),$(ACCESSORIES) $(WAITING))
 SUITES = ./test/hostile ./test/differential ./test/security $(ACCESSORIES) \
 	$(call others,./packaging ./test/...,$(foreach p,e2e compat defaults simulate pods,./test/$p ./test/$p/%))
 # These only compute. The race detector would find nothing there, and make their tests many times slower.
-WITHOUT_RACE := ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./internal/kafka/wire ./internal/kafka/records ./internal/config ./internal/config/certs
+WITHOUT_RACE := ./dedup ./dedup/stamp ./dedup/ids ./dedup/emulate ./internal/kafka/wire ./internal/kafka/records ./internal/config ./internal/config/certs
 
 # The packages that have tests with a suffix. A test in levels_test.go fails if one is missing.
 COMPUTING := ./dedup/... ./internal/config ./internal/config/certs ./proxy/writer/core

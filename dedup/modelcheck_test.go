@@ -67,7 +67,7 @@ func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	for name, b := range map[string]bug{
 		"nobody asks the broker":       nobodyAsks,
-		"marked on receipt":            markOnReceipt,
+		"marked on receipt":            countOnReceipt,
 		"acknowledged before stored":   ackBeforeStore,
 		"an error counts as stored":    errorIsStored,
 		"lost counts as stored":        lostIsStored,

@@ -101,7 +101,7 @@ func TestStoppedDuplicatesAreCounted(t *testing.T) {
 		})
 	}
 	check("another idempotent producer's repeats", want{"id": 3}, func(t *testing.T) *Rig {
-		r := NewKeyedRig(t)
+		r := NewRuledRig(t)
 		for _, values := range []string{"abc", "abcd"} {
 			c := r.Dial(t)
 			write(c, idempotent(c, values))
@@ -227,7 +227,7 @@ func TestExceptionsAreNoticed(t *testing.T) {
 		return r
 	})
 	check(counts.Deleted, 2, func(t *testing.T) *Rig {
-		r := NewKeyedRig(t)
+		r := NewRuledRig(t)
 		c := r.Dial(t)
 		write(c, Plain(0, "ab", Recent))
 		req := kmsg.NewPtrDeleteRecordsRequest()
@@ -239,7 +239,7 @@ func TestExceptionsAreNoticed(t *testing.T) {
 		return r
 	})
 	check(counts.Deleted, 2, func(t *testing.T) *Rig { // among a new message, and a repeat whose original is still there
-		r := NewKeyedRig(t)
+		r := NewRuledRig(t)
 		c := r.Dial(t)
 		write(c, Plain(0, "abc", Recent))
 		req := kmsg.NewPtrDeleteRecordsRequest()
@@ -258,7 +258,7 @@ func TestExceptionsAreNoticed(t *testing.T) {
 		return r
 	})
 	check(counts.UnknownOffset, 2, func(t *testing.T) *Rig {
-		r := NewKeyedRig(t)
+		r := NewRuledRig(t)
 		for _, values := range []string{"abc", "ab", "ac"} {
 			write(r.Dial(t), Plain(0, values, Recent))
 		}
@@ -305,7 +305,7 @@ func TestHeartbeatsAreNoException(t *testing.T) {
 // Ids that are only in memory are lost at a restart. That matters only if the topic has messages from before.
 func TestIDsFromBeforeTheStartAreMissed(t *testing.T) {
 	t.Parallel()
-	first := NewKeyedRig(t)
+	first := NewRuledRig(t)
 	for _, values := range []string{"a", "b"} {
 		write(first.Dial(t), Plain(0, values, Recent))
 	}
@@ -326,7 +326,7 @@ func TestProducersThatStoreNothingAreListed(t *testing.T) {
 	r.FailNext(nil, 19, false)
 	r.DialAs(t, r.BrokerAddr, "refused").Produce(ProduceRequest(9, 1, Plain(0, "a", 7)))
 	Expect(t, "the refused one is listed", listed(r, "refused"), true)
-	r = NewKeyedRig(t)
+	r = NewRuledRig(t)
 	write(r.Dial(t), Plain(0, "a", Recent))
 	write(r.DialAs(t, r.BrokerAddr, "repeating"), Plain(0, "a", Recent))
 	Expect(t, "the repeating one is listed", listed(r, "repeating"), true)
@@ -337,7 +337,7 @@ func TestTheFirstConflictIsNoticed(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, func(c *proxy.Config) {
 		ByContent(c)
-		c.Keys.Rules[0].By, c.Keys.Rules[0].Header = records.ByHeader, "id"
+		c.IDs.Rules[0].By, c.IDs.Rules[0].Header = records.ByHeader, "id"
 	})
 	for _, value := range []string{"a", "b"} {
 		b := Plain(0, value, Recent)

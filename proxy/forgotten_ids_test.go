@@ -15,9 +15,9 @@ func TestNoticeOfForgottenIDs(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour
 	rules := []idtable.RuleStats{
-		{Rule: &idtable.Rule{Topics: "quiet"}, Window: day, Whole: day, Keys: 600_000},
-		{Rule: &idtable.Rule{Topics: "busy"}, Window: day, Whole: 1000 * time.Second, Keys: 1_000_000},
-		{Rule: &idtable.Rule{Topics: "watched", Observe: true}, Window: time.Hour, Whole: 30 * time.Minute, Keys: 1_600_000},
+		{Rule: &idtable.Rule{Topics: "quiet"}, Window: day, Whole: day, IDs: 600_000},
+		{Rule: &idtable.Rule{Topics: "busy"}, Window: day, Whole: 1000 * time.Second, IDs: 1_000_000},
+		{Rule: &idtable.Rule{Topics: "watched", Observe: true}, Window: time.Hour, Whole: 30 * time.Minute, IDs: 1_600_000},
 	}
 	var board notices.Board
 	noticeForgottenIDs(&board, zap.NewNop(), rules)

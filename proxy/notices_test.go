@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
@@ -32,7 +32,7 @@ func twice(r *Rig, t *testing.T) {
 
 func TestProtectedClientsCauseNoNotice(t *testing.T) {
 	t.Parallel()
-	for _, r := range []*Rig{NewRig(t), NewKeyedRig(t)} {
+	for _, r := range []*Rig{NewRig(t), NewRuledRig(t)} {
 		twice(r, t)
 		r.Deliver(t, "b")
 		r.Dial(t).Produce(ProduceRequest(9, 1, Batch{PID: -1, Epoch: -1, First: -1})) // no records; the broker refuses it
@@ -44,7 +44,7 @@ func TestProtectedClientsCauseNoNotice(t *testing.T) {
 func TestUnprotectedClientsAreNamed(t *testing.T) {
 	t.Parallel()
 	t.Run("acks=0", func(t *testing.T) {
-		r := NewKeyedRig(t, func(c *proxy.Config) { c.Keys.Rules[0].Observe = true })
+		r := NewRuledRig(t, func(c *proxy.Config) { c.IDs.Rules[0].Observe = true })
 		for i := range int64(2) {
 			c := r.Dial(t)
 			c.Send(ProduceRequest(9, 0, Plain(0, "a", Recent)))
@@ -67,7 +67,7 @@ func TestUnprotectedClientsAreNamed(t *testing.T) {
 		r.SaidOnce(t, "STAMP is off", "STAMP=on")
 	})
 	t.Run("no producer ids", func(t *testing.T) {
-		r := NewKeyedRig(t)
+		r := NewRuledRig(t)
 		r.Broker.ControlKey(int16(kmsg.InitProducerID), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.Broker.KeepControl()
 			a := req.ResponseKind().(*kmsg.InitProducerIDResponse)
@@ -88,7 +88,7 @@ func TestUnprotectedClientsAreNamed(t *testing.T) {
 func TestRulesThatAreNotAppliedAreNamed(t *testing.T) {
 	t.Parallel()
 	for _, observe := range []bool{false, true} {
-		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.Keys.Rules[0].Observe = observe })
+		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.IDs.Rules[0].Observe = observe })
 		twice(r, t)
 		Expect(t, "topic", r.SaidOnce(t, "messages that have no id", "match exactly").Topic, Topic)
 
@@ -104,7 +104,7 @@ func TestBatchTooLargeForARuleIsNamed_NoRace(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for _, observe := range []bool{false, true} {
-		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.Keys.Rules[0].Observe = observe })
+		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.IDs.Rules[0].Observe = observe })
 		twice(r, t) // another notice about the topic must not hide this one
 		client := r.Client(t, kgo.ProducerBatchMaxBytes(64<<20), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
 		err := client.ProduceSync(t.Context(), kgo.SliceRecord(bytes.Repeat([]byte{0}, 33<<20))).FirstErr()
@@ -140,7 +140,7 @@ func TestMissingTopicIDsAreNamed(t *testing.T) {
 // A service does not tell anybody whether a topic is compacted. A rule by content is enforced all the same.
 func TestContentWithoutDescribeConfigs(t *testing.T) {
 	t.Parallel()
-	r := NewKeyedRig(t)
+	r := NewRuledRig(t)
 	r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.KeepControl()
 		a := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
@@ -154,7 +154,7 @@ func TestContentWithoutDescribeConfigs(t *testing.T) {
 
 func TestAShorterWindowIsNamed(t *testing.T) {
 	t.Parallel()
-	r := NewKeyedRig(t, func(c *proxy.Config) { c.Keys.Bytes = 3 * keys.KeyBytes })
+	r := NewRuledRig(t, func(c *proxy.Config) { c.IDs.Bytes = 3 * ids.IDBytes })
 	Expect(t, "answer", r.Insist(t, Plain(0, "abcde", Recent)).Code, 0)
 	if n := r.SaidOnce(t, "ids were forgotten before", "IDEMPOTENCY_BYTES="); !strings.Contains(n.Detail, "the real window is") {
 		t.Errorf("it does not say how long keys are kept: %+v", n)

@@ -37,7 +37,7 @@ func TestPromises(t *testing.T) {
 	}{
 		{NewRig(t), func(c *Client) { c.Produce(ProduceRequest(9, -1, Batch{PID: c.ProducerID(), Count: 1})) }, proxy.StoredOnce, "sends a producer id"},
 		{NewRig(t), func(c *Client) { c.Produce(ProduceRequest(9, -1, Plain(0, "a", 1))) }, proxy.RetryOnce, "sends no producer id, so Oncegate adds one"},
-		{NewKeyedRig(t), func(c *Client) { c.Produce(ProduceRequest(9, -1, Plain(0, "a", 1))) }, proxy.StoredOnce, "its messages have ids"},
+		{NewRuledRig(t), func(c *Client) { c.Produce(ProduceRequest(9, -1, Plain(0, "a", 1))) }, proxy.StoredOnce, "its messages have ids"},
 		{NewRig(t), transaction, proxy.KafkasOwn, "writes in transactions"},
 		{NewRig(t), func(c *Client) { c.Send(ProduceRequest(9, 0, Plain(0, "a", 1))); c.End(0) }, proxy.Nothing, "wants no answer (acks=0)"},
 		{NewRig(t, func(c *proxy.Config) { c.Stamp = false }), func(c *Client) { c.Produce(ProduceRequest(9, -1, Plain(0, "a", 1))) }, proxy.Nothing, "sends no producer id, and STAMP is off"},

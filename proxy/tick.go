@@ -28,7 +28,7 @@ func (p *Proxy) tick() {
 		p.relay.Produce.Sweep(time.Now())
 		p.common.Leaders.Sweep(time.Now())
 		p.common.Originals.Sweep(time.Now())
-		p.keys.Sweep(time.Now(), now, uint32(p.cfg.Idle/time.Second))
+		p.ids.Sweep(time.Now(), now, uint32(p.cfg.Idle/time.Second))
 		p.noticeLosses()
 		p.watchOutages(now)
 		p.stats.Messages.Failures.Sweep(time.Now(), p.cfg.Idle)

@@ -29,13 +29,13 @@ vulncheck: ## known vulnerabilities that the binary can reach; the database come
 	$(GO) run ./test/vulncheck ./cmd/...
 
 long: ## racing producers, every table full under a memory limit, the tools beside large topics, the installed packages, and make publish
-	$(LONG) -p 1 -run _Long ./dedup/stamp ./proxy/test/keys ./test/hostile ./test/sizes ./test/kit/java ./test/kit/kafka ./packaging
+	$(LONG) -p 1 -run _Long ./dedup/stamp ./proxy/test/ids ./test/hostile ./test/sizes ./test/kit/java ./test/kit/kafka ./packaging
 
 OLD_KAFKA = 2.8.2 3.9.2 4.0.2
 old-kafka: ## lost acknowledgements, elections and ids on each version in OLD_KAFKA
 	@code=0; for version in $(OLD_KAFKA); do result=passed; \
 		ONCEGATE_TEST_KAFKA=$$version $(LONG) -parallel 4 ./test/e2e \
-			-run '^Test(LostAcks|PlainProducers|LeadersMoveWhileProducing_Alone|RecordKeys|KeysAtEachStep_Alone|Consumers)$$' || code=1 result=FAILED; \
+			-run '^Test(LostAcks|PlainProducers|LeadersMoveWhileProducing_Alone|RecordKeys|IDsAtEachStep_Alone|Consumers)$$' || code=1 result=FAILED; \
 		echo "*** FIGURES: Kafka $$version: $$result"; \
 	done; exit $$code
 
@@ -49,9 +49,9 @@ stores: ## ids in each of STORES, whose masters die, hang or lose ids; installs 
 		$(LONG) -parallel 4 ./test/stores -full || code=1; \
 		test $$store = redis && continue; \
 		$(LONG) -run . ./internal/store/redisstore ./test/fill || code=1; \
-		$(LONG) -run 'TestFilling|Slow(Store|Claim)' ./proxy/test/keys || code=1; \
+		$(LONG) -run 'TestFilling|Slow(Store|Claim)' ./proxy/test/ids || code=1; \
 		$(LONG) -run TestPodsOfTwoReleasesRace ./test/compat || code=1; \
-		$(LONG) -run 'TestKeys(OutliveKills|AtEachStep)/^(shared|emptied)' ./test/e2e || code=1; \
+		$(LONG) -run 'TestIDs(OutliveKills|AtEachStep)/^(shared|emptied)' ./test/e2e || code=1; \
 	done; exit $$code
 
 alerts: ## the chart's alerts and dashboard in a real Prometheus with Alertmanager, during incidents that run side by side; 6 minutes
@@ -62,7 +62,7 @@ security: ## each way to log in, on either side, with right, wrong, expired and 
 	$(LONG) -run _Long ./test/security
 
 clients: ## ten client libraries, with every codec and with ids, while answers get lost and Oncegate and brokers end
-	$(LONG) -parallel 4 -run 'TestMatrix|TestKeys' ./test/clients -full
+	$(LONG) -parallel 4 -run 'TestMatrix|TestIDs' ./test/clients -full
 
 chaos: ## each fault at each target, kills of Oncegate at every moment, and Kafka without idempotence; needs root
 	$(LONG) -run _Long ./test/chaos
@@ -110,7 +110,7 @@ differential: ## sends random histories to real Kafka, directly and through Once
 	$(GO) test ./test/differential -count=1 -v -timeout 60m -parallel 5 -batches $(BATCHES)
 
 modelcheck: ## checks every state of small worlds in the cores, and that planted bugs are found
-	$(GO) test ./dedup ./dedup/stamp ./dedup/keys ./dedup/emulate ./dedup/resolver ./proxy/writer/core -count=1 -v -timeout 60m -run 'TestModelCheck' -full
+	$(GO) test ./dedup ./dedup/stamp ./dedup/ids ./dedup/emulate ./dedup/resolver ./proxy/writer/core -count=1 -v -timeout 60m -run 'TestModelCheck' -full
 	$(GO) test ./dedup/replay -count=1 -v -run TestModelCheck
 
 recipes: tools ## the recipes of docs/recipes.md: kills Debezium, rsyslog, Spring and others while they send, beside controls; updates the table of results

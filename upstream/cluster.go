@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/backoff"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/upstream/dial"
 )
@@ -49,7 +50,7 @@ type Cluster struct {
 	failingSince time.Time // when the attempts began to fail
 	brokers      []Broker
 	onChange     func([]Broker)
-	onTopic      func(name string, id [16]byte)
+	onTopic      func(name string, id kafkaid.TopicID)
 	onDial       func(net.Conn) (forget func())
 	id           string // the cluster to ask; "" for any
 }
@@ -85,7 +86,7 @@ func (c *Cluster) Subscribe(f func([]Broker)) { c.onChange = f }
 // OnTopics sets a function that gets the ids of topics (KIP-516), so that a topic that was
 // deleted and created again is noticed. It gets the ids of watched topics with each refresh. It
 // may be called concurrently. OnTopics must be called before Run.
-func (c *Cluster) OnTopics(f func(name string, id [16]byte)) { c.onTopic = f }
+func (c *Cluster) OnTopics(f func(name string, id kafkaid.TopicID)) { c.onTopic = f }
 
 // OnConnect sets a function that gets each of Oncegate's own connections to brokers. The
 // function that it returns is called when Oncegate closes the connection. OnConnect must be

@@ -75,7 +75,7 @@ func (b leaderBrokers) FindLeader(topic string, index int32) (string, error) {
 	return b.c.leaderAddr(topic, index)
 }
 
-func (b leaderBrokers) MarkStale(topic string) {
+func (b leaderBrokers) SetStale(topic string) {
 	b.c.leaders.change(topic, func(k *leaders.Known) { k.IsInDoubt = true })
 }
 

@@ -9,7 +9,7 @@ package firstwrite
 import (
 	"slices"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // Table holds the writes. The zero value is empty. It is not safe for concurrent use.
@@ -18,17 +18,17 @@ type Table struct {
 	weight         int                 // of the writes in current
 }
 
-// claimName names a claim. With a shared store, each batch has its own keys.Claim for it.
+// claimName names a claim. With a shared store, each batch has its own ids.Claim for it.
 type claimName struct {
-	slot keys.Slot
+	slot ids.Slot
 	at   int64
 }
 
 type write struct {
-	claimed    []keys.Record // all records whose ids are pending in the slot; nil if they were not noted
-	hasOnlyIDs bool          // no record without an id was written with them
-	sureSize   int           // the number of records in a write whose success would have been proof; 0 for none
-	isQuiet    bool          // no write that is on its way can fill the slot
+	claimed    []ids.Record // all records whose ids are pending in the slot; nil if they were not noted
+	hasOnlyIDs bool         // no record without an id was written with them
+	sureSize   int          // the number of records in a write whose success would have been proof; 0 for none
+	isQuiet    bool         // no write that is on its way can fill the slot
 }
 
 // maxWeight limits a Table's memory to about 10 MiB.
@@ -37,7 +37,7 @@ const maxWeight = 100_000
 // weight returns the memory of a write, counted in records.
 func (w write) weight() int { return 8 + len(w.claimed) }
 
-func (t *Table) get(c *keys.Claim) write {
+func (t *Table) get(c *ids.Claim) write {
 	name := claimName{c.Slot, c.At}
 	if w, ok := t.current[name]; ok {
 		return w
@@ -45,7 +45,7 @@ func (t *Table) get(c *keys.Claim) write {
 	return t.older[name]
 }
 
-func (t *Table) put(c *keys.Claim, w write) {
+func (t *Table) put(c *ids.Claim, w write) {
 	t.Forget(c)
 	if t.current == nil || t.weight >= maxWeight {
 		t.current, t.older, t.weight = make(map[claimName]write), t.current, 0
@@ -55,7 +55,7 @@ func (t *Table) put(c *keys.Claim, w write) {
 }
 
 // Forget removes the write for a claim.
-func (t *Table) Forget(c *keys.Claim) {
+func (t *Table) Forget(c *ids.Claim) {
 	name := claimName{c.Slot, c.At}
 	if w, ok := t.current[name]; ok {
 		t.weight -= w.weight()
@@ -65,7 +65,7 @@ func (t *Table) Forget(c *keys.Claim) {
 }
 
 // Sending records the verdict of the batch that has claimed the slot, before it is written.
-func (t *Table) Sending(v *keys.Verdict) {
+func (t *Table) Sending(v *ids.Verdict) {
 	w := t.get(v.Claim)
 	w.claimed = v.Claim.Records()
 	w.hasOnlyIDs = len(v.Write) == len(w.claimed)
@@ -73,7 +73,7 @@ func (t *Table) Sending(v *keys.Verdict) {
 }
 
 // InDoubt records that nobody knows whether the write for a verdict is stored.
-func (t *Table) InDoubt(v *keys.Verdict) {
+func (t *Table) InDoubt(v *ids.Verdict) {
 	if !v.Sure {
 		return
 	}
@@ -84,7 +84,7 @@ func (t *Table) InDoubt(v *keys.Verdict) {
 
 // SetQuiet records whether c's slot is safe from writes that are on their way. It is once the only write has got its
 // response, or once the slot is full.
-func (t *Table) SetQuiet(c *keys.Claim, isQuiet bool) {
+func (t *Table) SetQuiet(c *ids.Claim, isQuiet bool) {
 	w := t.get(c)
 	if w.isQuiet != isQuiet {
 		w.isQuiet = isQuiet
@@ -93,29 +93,29 @@ func (t *Table) SetQuiet(c *keys.Claim, isQuiet bool) {
 }
 
 // IsQuiet returns what SetQuiet has recorded, or false.
-func (t *Table) IsQuiet(c *keys.Claim) bool { return t.get(c).isQuiet }
+func (t *Table) IsQuiet(c *ids.Claim) bool { return t.get(c).isQuiet }
 
 // IsRepeatedBy reports whether a verdict writes the same ids as the slot's first write. The broker's success then proves as
 // much as it would have for that write.
-func (t *Table) IsRepeatedBy(v *keys.Verdict) bool {
+func (t *Table) IsRepeatedBy(v *ids.Verdict) bool {
 	w := t.get(v.Claim)
 	hasSameSize := len(v.Write) == len(w.claimed) && len(v.Write) == len(v.Claim.Records())
 	return w.hasOnlyIDs && hasSameSize && len(t.Others(v.Claim)) == 0
 }
 
 // Others returns the records whose ids were claimed for the same slot as c's, but are not among them.
-func (t *Table) Others(c *keys.Claim) []keys.Record {
-	own := make(map[keys.Key]bool)
+func (t *Table) Others(c *ids.Claim) []ids.Record {
+	own := make(map[ids.ID]bool)
 	for _, r := range c.Records() {
-		own[r.Key] = true
+		own[r.ID] = true
 	}
-	return slices.DeleteFunc(slices.Clone(t.get(c).claimed), func(r keys.Record) bool { return own[r.Key] })
+	return slices.DeleteFunc(slices.Clone(t.get(c).claimed), func(r ids.Record) bool { return own[r.ID] })
 }
 
 // ProvesAllStored reports whether a batch of size records in c's slot shows that all of c's records were stored.
 //
 // A compacted batch keeps its range of sequence numbers. That range is all that a broker compares before it
 // acknowledges a copy. So where a success would have proved what the slot holds, the range in the log proves it, too.
-func (t *Table) ProvesAllStored(c *keys.Claim, size int) bool {
+func (t *Table) ProvesAllStored(c *ids.Claim, size int) bool {
 	return size > 0 && size == t.get(c).sureSize
 }

@@ -4,17 +4,17 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
-var firstSlot, otherSlot = keys.Slot{ProducerID: 1}, keys.Slot{ProducerID: 2}
+var firstSlot, otherSlot = ids.Slot{ProducerID: 1}, ids.Slot{ProducerID: 2}
 
 // recordsOf returns a record for each letter. "-" is a record without an id.
-func recordsOf(ids string) (all []keys.Record) {
-	for _, id := range ids {
-		r := keys.Record{Fingerprint: uint64(id)}
+func recordsOf(letters string) (all []ids.Record) {
+	for _, id := range letters {
+		r := ids.Record{Fingerprint: uint64(id)}
 		if id != '-' {
-			r.Key = keys.Key{uint64(id)}
+			r.ID = ids.ID{uint64(id)}
 		}
 		all = append(all, r)
 	}
@@ -22,9 +22,9 @@ func recordsOf(ids string) (all []keys.Record) {
 }
 
 // verdict decides on a batch whose ids a shared store has as pending in firstSlot.
-func verdict(ids string, newSlot keys.Slot) *keys.Verdict {
-	batch := recordsOf(ids)
-	table, _ := keys.Shared(batch, slices.Repeat([]keys.Held{{Slot: firstSlot}}, len(batch)), newSlot)
+func verdict(letters string, newSlot ids.Slot) *ids.Verdict {
+	batch := recordsOf(letters)
+	table, _ := ids.Shared(batch, slices.Repeat([]ids.Held{{Slot: firstSlot}}, len(batch)), newSlot)
 	v := table.Submit(batch, newSlot)
 	return &v
 }

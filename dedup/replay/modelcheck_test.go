@@ -32,15 +32,15 @@ type bug int
 
 const (
 	noBug bug = iota
-	marksAreNotShared
+	barriersAreNotShared
 	noOpening
 	lateClosingWins
-	openMarkSparesLast
+	openBarrierSparesLast
 )
 
 type gate struct {
 	memory *Memory
-	own    Mark
+	own    Barrier
 	late   []Change
 }
 
@@ -50,7 +50,7 @@ type cluster struct {
 	gates      [2]gate
 	started    uint64
 
-	shared  Mark
+	shared  Barrier
 	stored  map[uint64]int64
 	pending map[uint64]bool // the slot of such an id may or may not hold it
 	log     []uint64
@@ -64,17 +64,17 @@ func (c *cluster) start(n int) {
 func (c *cluster) batchOf(g *gate, ids []uint64) Batch {
 	b := Batch{By: Stamp{ProducerID: -1}, Sender: 1, NoPrecaution: !c.precaution}
 	for _, id := range ids {
-		r := Record{RecordKey: 1, ID: ID{id}, Deletes: id == 0, Mark: g.own}
+		r := Record{RecordKey: 1, ID: ID{id}, Deletes: id == 0, Barrier: g.own}
 		if offset, isStored := c.stored[id]; c.pending[id] {
 			r.State, r.Slot = Pending, id
 		} else if isStored {
 			r.State, r.From = Stored, offset
 		}
-		if r.State != New && c.bug != marksAreNotShared {
-			r.Mark = Merge(c.shared, g.own)
+		if r.State != New && c.bug != barriersAreNotShared {
+			r.Barrier = Merge(c.shared, g.own)
 		}
-		if c.bug == openMarkSparesLast && r.Mark.Open != 0 && id != 0 && r.Mark.End > 0 {
-			r.Mark.Open, r.Mark.Last = 0, r.ID
+		if c.bug == openBarrierSparesLast && r.Barrier.Open != 0 && id != 0 && r.Barrier.End > 0 {
+			r.Barrier.Open, r.Barrier.Last = 0, r.ID
 		}
 		b.Records = append(b.Records, r)
 	}
@@ -214,10 +214,10 @@ func TestModelCheck_Slow(t *testing.T) {
 func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	for name, b := range map[string]bug{
-		"an Oncegate knows only its own marks":       marksAreNotShared,
+		"an Oncegate knows only its own marks":       barriersAreNotShared,
 		"a mark is only closed":                      noOpening,
 		"a late closing replaces a newer one":        lateClosingWins,
-		"a repeat is skipped while its mark is open": openMarkSparesLast,
+		"a repeat is skipped while its mark is open": openBarrierSparesLast,
 	} {
 		if e := (explorer{bug: b, precaution: true}); e.explore(nil, left{records: 4, failures: 1, others: 2}, 0, nil) == "" {
 			t.Errorf("not found: %s", name)

@@ -76,8 +76,8 @@ func (f *Findings) Defer() (kept []Again) {
 		one.cause = again.Cause
 		switch {
 		case one.before >= 0: // it only has to follow that one
-		case r.Mark.Open == 0 && (again.Cause == AfterTombstone || again.Cause == AfterOldValue):
-			one.floor = r.Mark.End
+		case r.Barrier.Open == 0 && (again.Cause == AfterTombstone || again.Cause == AfterOldValue):
+			one.floor = r.Barrier.End
 		default:
 			one.floor = unknownEnd
 		}

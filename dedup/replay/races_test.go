@@ -53,9 +53,9 @@ func TestValuesThatAnotherProducerStoresMeanwhile(t *testing.T) {
 // A tombstone lies at offset 4. Another producer is still writing the first copy of a repeat.
 func TestRepeatWaitsForItsFirstCopy(t *testing.T) {
 	none := Stamp{ProducerID: -1}
-	for _, mark := range []Mark{{End: 5, By: none}, {Open: 1, By: none}} {
+	for _, barrier := range []Barrier{{End: 5, By: none}, {Open: 1, By: none}} {
 		for offset, want := range map[int64][]int{3: {0}, NoOffset: {0}, 5: nil, isFree: nil} {
-			f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Mark: mark}}})
+			f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Barrier: barrier}}})
 			if due := f.Defer(); due != nil || racedAt(f, isPending) != nil {
 				t.Fatal("it is stored again while its first copy can still land")
 			}
@@ -63,7 +63,7 @@ func TestRepeatWaitsForItsFirstCopy(t *testing.T) {
 				f.NoteLogEnd(5)
 			}
 			if got := racedAt(f, offset); !slices.Equal(got, want) {
-				t.Errorf("%+v: with a first copy at %d, the records %v are stored again, want %v", mark, offset, got, want)
+				t.Errorf("%+v: with a first copy at %d, the records %v are stored again, want %v", barrier, offset, got, want)
 			}
 		}
 	}
@@ -72,7 +72,7 @@ func TestRepeatWaitsForItsFirstCopy(t *testing.T) {
 // The repeat's slot can't be read, so its id is freed. Then the store shows the first copy after all.
 func TestFreedRepeatIsStoredTooEarly(t *testing.T) {
 	none := Stamp{ProducerID: -1}
-	f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Mark: Mark{End: 5, By: none}}}})
+	f := NewMemory(10, 100).FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, State: Pending, Barrier: Barrier{End: 5, By: none}}}})
 	f.Defer()
 	if racedAt(f, isFree) != nil || racedAt(f, 3) == nil {
 		t.Error("it must be stored again once it is known to lie before the tombstone")
@@ -126,14 +126,14 @@ func TestUnknownOffsetCausesOneCopy(t *testing.T) {
 }
 
 // A new value is written beside a tombstone. The tombstone's batch fails first, and may lie after the value.
-func TestFailedBatchKeepsItsMarkOpen(t *testing.T) {
+func TestFailedBatchKeepsItsBarrierOpen(t *testing.T) {
 	m, none := NewMemory(10, 100), Stamp{ProducerID: -1}
 	tombstone := m.FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, Deletes: true}}})
-	mark := Mark{}.With(tombstone.Openings()[0])
-	value := m.FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, Mark: mark}}})
-	mark = mark.With(m.Reopenings(tombstone)[0])
-	mark = mark.With(m.Stored(value, Written{End: 4, OffsetOf: func(int) int64 { return 3 }})[0])
-	if !mark.IsLive() {
-		t.Errorf("the value has ended the mark: %+v", mark)
+	barrier := Barrier{}.With(tombstone.Openings()[0])
+	value := m.FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, Barrier: barrier}}})
+	barrier = barrier.With(m.Reopenings(tombstone)[0])
+	barrier = barrier.With(m.Stored(value, Written{End: 4, OffsetOf: func(int) int64 { return 3 }})[0])
+	if !barrier.IsLive() {
+		t.Errorf("the value has ended the mark: %+v", barrier)
 	}
 }

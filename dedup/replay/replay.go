@@ -8,7 +8,7 @@
 //
 // Old is what may have been sent before: a record without an id, such as a tombstone; a retry whose first attempt the log
 // can't show (unresolved.go); a value that is stored unchecked; and a repeat that was stored again.
-// A Mark says where they lie (marks.go). The caller keeps the marks with the ids, so all Oncegates that share the ids follow
+// A Barrier says where they lie (barriers.go). The caller keeps the barriers with the ids, so all Oncegates that share the ids follow
 // the same rule.
 //
 // A value with a new id may be old, too: its first attempt may have failed. That is only a guess, so it counts only for
@@ -43,10 +43,10 @@ type Record struct {
 	ID        ID
 	Deletes   bool // it has no id, and deletes or replaces the value of its record key
 	State     State
-	From      int64  // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
-	Slot      uint64 // a digest of the slot in which it is pending; 0 for another State
-	Mark      Mark   // of its record key; if State is New, only what this process has made of it
-	Rewrites  *Mark  // the mark of its RewritesKey; nil if State is New, or the batch has no producer id
+	From      int64    // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
+	Slot      uint64   // a digest of the slot in which it is pending; 0 for another State
+	Barrier   Barrier  // of its record key; if State is New, only what this process has made of it
+	Rewrites  *Barrier // the barrier of its RewritesKey; nil if State is New, or the batch has no producer id
 }
 
 // Batch is a batch that is about to be stored.
@@ -100,9 +100,9 @@ type Findings struct {
 
 	batch  Batch
 	number uint64         // the number of the first record
-	token  uint64         // for its marks
+	token  uint64         // for its barriers
 	old    map[uint64]int // by record key: the index of its last old record
-	ending map[uint64]int // by record key: the index of a new value that ends its mark
+	ending map[uint64]int // by record key: the index of a new value that ends its barrier
 
 	rewritten map[uint64]int // by record key: the index of its last record that is stored again, or was unresolved
 
@@ -116,7 +116,7 @@ type Memory struct {
 	values     entries[value]
 	failed     recent.Map[attempt, uint64]   // the number that the record had
 	unsettled  recent.Map[ID, scope]         // failed records whose offset an entry still waits for
-	unresolved recent.Map[ShortID, struct{}] // see NoteUnresolved
+	unresolved recent.Map[ShortID, struct{}] // see SaveUnresolved
 	skipped    recent.Map[entryKey, int64]   // where the original of the sender's last skipped repeat lies
 }
 
@@ -185,7 +185,7 @@ func (w Written) endOf(i int) int64 {
 	return w.End
 }
 
-// Stored records that a batch is stored. It returns the changes that close its marks.
+// Stored records that a batch is stored. It returns the changes that close its barriers.
 func (m *Memory) Stored(f *Findings, w Written) []Change {
 	m.storeValues(f, w)
 	if w.End > 0 {

@@ -12,7 +12,7 @@ import (
 type world struct {
 	memory       *Memory // nil in the control
 	known        map[uint64]int64
-	marks        map[uint64]Mark
+	barriers     map[uint64]Barrier
 	log          []message
 	noPrecaution bool
 }
@@ -21,7 +21,7 @@ type world struct {
 type message struct{ row, id uint64 }
 
 func newWorld(size int) *world {
-	w := &world{known: make(map[uint64]int64), marks: make(map[uint64]Mark)}
+	w := &world{known: make(map[uint64]int64), barriers: make(map[uint64]Barrier)}
 	if size > 0 {
 		w.memory = NewMemory(size, 0)
 	}
@@ -31,7 +31,7 @@ func newWorld(size int) *world {
 func (w *world) batchOf(sender uint64, all []message) Batch {
 	b := Batch{Partition: 1, By: Stamp{ProducerID: -1}, Sender: sender, NoPrecaution: w.noPrecaution}
 	for _, m := range all {
-		r := Record{RecordKey: m.row, ID: ID{m.id}, Deletes: m.id == 0, Mark: w.marks[m.row]}
+		r := Record{RecordKey: m.row, ID: ID{m.id}, Deletes: m.id == 0, Barrier: w.barriers[m.row]}
 		if offset, ok := w.known[m.id]; ok {
 			r.State, r.From = Stored, offset
 		}
@@ -63,7 +63,7 @@ func (w *world) send(sender uint64, size int, all ...message) (written int) {
 		if w.memory != nil {
 			closings := w.memory.Stored(p, Written{end, func(i int) int64 { return offsets[i] }})
 			for _, c := range append(p.Openings(), closings...) {
-				w.marks[c.RecordKey] = w.marks[c.RecordKey].With(c)
+				w.barriers[c.RecordKey] = w.barriers[c.RecordKey].With(c)
 			}
 		}
 	}
@@ -209,7 +209,7 @@ func TestRetryOfAReplayStoresTheKnownValueAgain(t *testing.T) {
 
 // A new value fails, and its retry is stored over another connection. Then the next value is stored, and the first
 // connection retries that one. Its copy lies after the first value, so it is not stored again.
-func TestRetryOverAnotherConnectionSettlesTheMark(t *testing.T) {
+func TestRetryOverAnotherConnectionSettlesTheBarrier(t *testing.T) {
 	w := newWorld(100)
 	w.send(3, 1, message{1, 7})
 	w.memory.Failed(w.memory.FindRepeats(w.batchOf(1, []message{{1, 1}})))

@@ -1,15 +1,15 @@
 package replay
 
 // An idempotent producer's retry is skipped even if it has no id. But one of the producer's earlier retries for that record
-// key may just have been stored again, and would then stay last. The record key's mark can't show this, since the retry
-// opens it, too. So there is a second mark for each producer and record key. Only the producer's records that are stored
-// again, or were unresolved, change it. The caller keeps it like any other mark, so it outlives the process.
+// key may just have been stored again, and would then stay last. The record key's barrier can't show this, since the retry
+// opens it, too. So there is a second barrier for each producer and record key. Only the producer's records that are stored
+// again, or were unresolved, change it. The caller keeps it like any other barrier, so it outlives the process.
 //
-// The record key's mark has only the stamp of its last old record. If that is another producer's, a new process can't tell a
+// The record key's barrier has only the stamp of its last old record. If that is another producer's, a new process can't tell a
 // retry from a repeat, and stores it again. The producer's later retries then follow it.
 
-// RewritesKey returns the name of a producer's mark for a record key. It takes the place of that record key in a Change.
-// Marks are saved under it, so it must not change.
+// RewritesKey returns the name of a producer's barrier for a record key. It takes the place of that record key in a Change.
+// Barriers are saved under it, so it must not change.
 func RewritesKey(recordKey uint64, producerID int64) uint64 {
 	const odd = 0xc2b2ae3d27d4eb4f
 	return recordKey ^ uint64(producerID+1)*odd

@@ -20,15 +20,15 @@ func TestRetryWithoutAnIDFollowsARewrite(t *testing.T) {
 		"another producer's record": {Stamp{ProducerID: 8, Sequence: 2}, 1, 2, false},
 	} {
 		m := NewMemory(10, 100)
-		first := Record{RecordKey: 1, ID: ID{1}, State: Stored, From: 1, Mark: Mark{End: 5, By: Stamp{ProducerID: -1}}}
+		first := Record{RecordKey: 1, ID: ID{1}, State: Stored, From: 1, Barrier: Barrier{End: 5, By: Stamp{ProducerID: -1}}}
 		found := m.FindRepeats(Batch{By: Stamp{ProducerID: 7, Sequence: 1}, Records: []Record{first}})
-		marks := make(map[uint64]Mark)
+		barriers := make(map[uint64]Barrier)
 		for _, change := range append(found.Openings(), m.Stored(found, Written{End: 10, OffsetOf: func(int) int64 { return 9 }})...) {
-			marks[change.RecordKey] = marks[change.RecordKey].With(change)
+			barriers[change.RecordKey] = barriers[change.RecordKey].With(change)
 		}
 
 		retry := Record{RecordKey: c.recordKey, ID: ID{2}, Deletes: true, State: Stored, From: c.from}
-		retry.Rewrites = new(marks[RewritesKey(c.recordKey, c.by.ProducerID)])
+		retry.Rewrites = new(barriers[RewritesKey(c.recordKey, c.by.ProducerID)])
 		if isAgain := NewMemory(10, 200).FindRepeats(Batch{By: c.by, Records: []Record{retry}}).Again != nil; isAgain != c.isAgain {
 			t.Errorf("%s: stored again is %v", name, isAgain)
 		}
@@ -40,8 +40,8 @@ func TestRetryBeforeARewrite(t *testing.T) {
 	for rewritten, isAgain := range map[int32]bool{4: true, 6: false} {
 		f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: 1, Sequence: 5}, Records: []Record{{
 			RecordKey: 1, ID: ID{1}, State: Stored,
-			Mark:     Mark{End: 9, By: Stamp{ProducerID: 2}},
-			Rewrites: &Mark{End: 7, By: Stamp{ProducerID: 1, Sequence: rewritten}},
+			Barrier:  Barrier{End: 9, By: Stamp{ProducerID: 2}},
+			Rewrites: &Barrier{End: 7, By: Stamp{ProducerID: 1, Sequence: rewritten}},
 		}}})
 		if (f.Again != nil) != isAgain {
 			t.Errorf("after a rewrite of sequence %d, these are stored again: %v", rewritten, f.Again)
@@ -52,7 +52,7 @@ func TestRetryBeforeARewrite(t *testing.T) {
 // A tombstone and a value are stored in their order. An attempt to store both again may have failed between the two.
 func TestRetryAfterAFailedRewrite(t *testing.T) {
 	for open, want := range map[uint64]int{0: 0, 1: 1} {
-		rewrites := &Mark{Open: open, By: Stamp{ProducerID: 1, Sequence: 1}}
+		rewrites := &Barrier{Open: open, By: Stamp{ProducerID: 1, Sequence: 1}}
 		f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: 1}, Records: []Record{
 			{RecordKey: 1, ID: ID{1}, Deletes: true, State: Stored, From: 3, Rewrites: rewrites},
 			{RecordKey: 1, ID: ID{2}, State: Stored, From: 4, Rewrites: rewrites},

@@ -29,7 +29,7 @@
 // itself is sent again; see attempt.go.
 //
 // In this package's names, "key" means Kafka's record key, and a Claim is a record's claim to a
-// receipt. Neither has anything to do with the ids and claims of dedup/keys.
+// receipt. Neither has anything to do with the ids and claims of dedup/ids.
 //
 // The package is a pure state machine: no sockets, no goroutines, no locks and no clock.
 // testdata/*.txt shows each rule as a dialogue.

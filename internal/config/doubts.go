@@ -54,7 +54,7 @@ func (c *Config) doubts() (warnings []string) {
 	if c.IdempotencyStore.Addresses != nil {
 		warnings = append(warnings, secretDoubts("IDEMPOTENCY_STORE_PASSWORD", c.IdempotencyStorePassword, c.IdempotencyStorePasswordFile)...)
 	}
-	if c.HasKeyRules() && c.SchemaRegistryURL != nil {
+	if c.HasRules() && c.SchemaRegistryURL != nil {
 		warnings = append(warnings, secretDoubts("SCHEMA_REGISTRY_PASSWORD", c.SchemaRegistryPassword, c.SchemaRegistryPasswordFile)...)
 		warnings = append(warnings, secretDoubts("SCHEMA_REGISTRY_TOKEN", "", File(c.SchemaRegistryTokenFile))...)
 	}

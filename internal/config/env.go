@@ -46,7 +46,7 @@ func (s *setting) plain(v reflect.Value, given string) string {
 			return "on"
 		}
 		return "off"
-	case KeyRules:
+	case Rules:
 		if given != "" { // otherwise they are from a file
 			return value.String()
 		}

@@ -41,7 +41,7 @@ func formsOf(s *setting, home string) []string {
 		return []string{"127.0.0.1:7000", "tcp://127.0.0.1:7000", "127.0.0.1:7000/", "127.0.0.1:7000,"}
 	case Addresses:
 		return []string{"a:9092,b:9092", "PLAINTEXT://a:9092,PLAINTEXT://b:9092", "a:9092, b:9092,", "a:9092 b:9092", "a,b", "[a:9092 b:9092]"}
-	case KeyStore:
+	case IDStore:
 		return []string{"redis://r:6379?cluster=on", "valkey://r:6379/?cluster=true", "REDIS://r?Cluster=1", "r:6379/0?cluster=yes", "redis-cluster://r"}
 	case URLs:
 		return []string{"https://a,https://b:1", "HTTPS://a/ https://b:1/,", "[https://a, https://b:1]"}
@@ -53,7 +53,7 @@ func formsOf(s *setting, home string) []string {
 		return []string{"CreateTopics,DeleteTopics", "CREATE_TOPICS deletetopics,"}
 	case Pairs:
 		return []string{"a=1,b=2", "a = 1, b=2,"}
-	case KeyRules:
+	case Rules:
 		return []string{"a key enforce window=7d", "a KEY Enforce window=1w;"}
 	}
 	switch {

@@ -43,7 +43,7 @@ func literalDoubts(given map[string]string) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("%s is used as given, but %s", s.name, doubt))
 		}
 	}
-	_ = new(KeyStore).read(given["IDEMPOTENCY_STORE"], func(why string) { // the setting reports its own fault
+	_ = new(IDStore).read(given["IDEMPOTENCY_STORE"], func(why string) { // the setting reports its own fault
 		warnings = append(warnings, "the option cluster in IDEMPOTENCY_STORE is ignored, since "+why)
 	})
 	return warnings

@@ -2,8 +2,8 @@ package produce
 
 import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/report/roster"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // A client with acks=0 is only a client that is not told. The writer takes its batches under a rule, and with

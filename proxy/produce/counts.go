@@ -6,9 +6,9 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/retries"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
 	"github.com/oncegate/oncegate/proxy/report/roster"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // Messages that were sent twice are counted when their batch gets a success, so an attempt that fails
@@ -57,7 +57,7 @@ func (s *Pipeline) countSettled(p *step.Request, i int, sent step.Sent, resp *wi
 func (s *Pipeline) showOnStatusPage(at topics.Partition, hasIDs bool) {
 	line := roster.Line{Owner: s.client.Owner(), Topic: at.Topic, Partition: at.Index, How: roster.ByStamp}
 	if hasIDs {
-		line.How = roster.ByKey
+		line.How = roster.ByID
 	}
 	s.cfg.Departed.Note(line, roster.Entry{Used: s.cfg.Clock.At(s.cfg.Clock.Seconds())})
 }

@@ -1,8 +1,8 @@
 package produce
 
 import (
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/retries/stamping"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // Only stamping needs to know which responses have reached the client. So these methods call that step,

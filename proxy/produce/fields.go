@@ -3,8 +3,8 @@ package produce
 import (
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // howSent returns how a batch went to the client's broker. It must be called before the batch is settled. Its partition

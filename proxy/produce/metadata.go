@@ -114,9 +114,9 @@ func (s *Pipeline) interestIn(topic string, code int16) counts.Interest {
 
 // isNamedByRule reports whether an enforced rule says that a topic should exist. A pattern does not say that.
 func (s *Pipeline) isNamedByRule(topic string) bool {
-	if s.cfg.Keys == nil {
+	if s.cfg.IDs == nil {
 		return false
 	}
-	rule := s.cfg.Keys.Rules().Of(topic)
+	rule := s.cfg.IDs.Rules().Of(topic)
 	return rule != nil && rule.Enforced() && match.Topics(rule.Topics).HasByName(topic)
 }

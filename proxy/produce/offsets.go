@@ -4,7 +4,7 @@ import (
 	"bytes"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // A success has one offset for its whole batch. If the messages don't lie in a row, as behind a repeat, that is −1. Java passes

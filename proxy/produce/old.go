@@ -4,9 +4,9 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/report/notices"
 	"github.com/oncegate/oncegate/proxy/report/roster"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // Produce v0 to v2 carries message sets, which have no field for a producer id. No step handles them, and they
@@ -54,9 +54,9 @@ func (s *Pipeline) PassOld(request []byte) []byte {
 
 // admitOld reports whether the messages for partition i may be forwarded. If so, the caller must forward them.
 func (s *Pipeline) admitOld(i int) bool {
-	if s.cfg.Keys != nil {
+	if s.cfg.IDs != nil {
 		topic := s.view.Partitions[i].Topic
-		rule := s.cfg.Keys.Rules().OfName(topic)
+		rule := s.cfg.IDs.Rules().OfName(topic)
 		if rule.Enforced() && (rule.RejectConflicts || rule.RejectMissing) {
 			s.noticeTopic(notice.OldProtocolRejected, topic)
 			return false

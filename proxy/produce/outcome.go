@@ -3,9 +3,10 @@ package produce
 import (
 	"time"
 
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // maxTopicName is more than the length of any topic's name. Clients may send longer ones.
@@ -13,7 +14,7 @@ const maxTopicName = 256
 
 // noteOutcome tells the status page what the client gets for batch i. isLocal says that the code is Oncegate's
 // own. While nothing fails, most successes take no lock.
-func (s *Pipeline) noteOutcome(p *step.Request, i int, topic []byte, id [16]byte, code int16, isLocal bool) {
+func (s *Pipeline) noteOutcome(p *step.Request, i int, topic []byte, id kafkaid.TopicID, code int16, isLocal bool) {
 	failures := &s.client.Counts().Failures
 	anyFailing := failures.NoteAnswer()
 	isStored := code == wire.None || code == wire.DuplicateSequenceNumber
@@ -45,7 +46,7 @@ func (s *Pipeline) noteWriter() {
 	}
 }
 
-func (s *Pipeline) targetOf(topic []byte, id [16]byte, partition int32) counts.Target {
+func (s *Pipeline) targetOf(topic []byte, id kafkaid.TopicID, partition int32) counts.Target {
 	name := s.client.Topics.Name(topic[:min(len(topic), maxTopicName)], id)
 	return counts.Target{Client: s.client.Name(), Host: s.client.Host, Topic: name, Partition: partition}
 }

@@ -1,8 +1,9 @@
 package produce
 
 import (
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // partitionIndex finds the batches of a request for one topic by their partitions' numbers,
@@ -45,7 +46,7 @@ func (p *partitionIndex) find(batches []step.Batch, partition int32) int {
 // sameSingleTopic reports whether the request and the response are both about the same single topic.
 func sameSingleTopic(p *step.Request, r *wire.ProduceResponse) bool {
 	n := len(r.Partitions)
-	if n == 0 || r.Partitions[n-1].TopicIndex != 0 || len(p.Topic) == 0 && p.TopicID == [16]byte{} {
+	if n == 0 || r.Partitions[n-1].TopicIndex != 0 || len(p.Topic) == 0 && p.TopicID == kafkaid.NoTopicID {
 		return false
 	}
 	return string(r.Partitions[0].Topic) == string(p.Topic) && r.Partitions[0].TopicID == p.TopicID

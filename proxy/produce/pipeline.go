@@ -18,12 +18,12 @@ import (
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy/ids/idfilter"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
-	"github.com/oncegate/oncegate/proxy/produce/ask"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
 	"github.com/oncegate/oncegate/proxy/retries/connections"
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
 	"github.com/oncegate/oncegate/proxy/retries/stamping"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/ask"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 	"github.com/oncegate/oncegate/proxy/track/tracking"
 	"github.com/oncegate/oncegate/proxy/track/windows"
 	"github.com/oncegate/oncegate/proxy/writer"
@@ -40,7 +40,7 @@ type Config struct {
 
 	Windows        *windows.Table
 	Receipts       *receipts.Table
-	Keys           *idtable.Keys    // nil if no topic has a rule
+	IDs            *idtable.Table   // nil if no topic has a rule
 	Journal        *journal.Journal // nil for none
 	Writers        *connections.Table
 	Ends           *peer.Watch
@@ -66,10 +66,10 @@ func (c *Config) InitSteps() *Config {
 	}
 	c.doubts.MaxBytes, c.doubts.MaxAge = c.MemoryBudget/8, c.InDoubtTTL
 	c.writer.Common, c.writer.ConnGeneration = c.Common, c.ConnGeneration
-	if c.Keys != nil {
-		c.Originals.Client, c.Originals.Cluster, c.Originals.Bytes = &c.Leaders, c.Cluster, c.Keys.Bytes/4
+	if c.IDs != nil {
+		c.Originals.Client, c.Originals.Cluster, c.Originals.Bytes = &c.Leaders, c.Cluster, c.IDs.Bytes/4
 	}
-	c.idfilter = idfilter.Config{Common: c.Common, Keys: c.Keys, Windows: c.Windows}
+	c.idfilter = idfilter.Config{Common: c.Common, IDs: c.IDs, Windows: c.Windows}
 	return c
 }
 

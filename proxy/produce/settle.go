@@ -7,8 +7,8 @@ import (
 	"github.com/oncegate/oncegate/dedup/produceerr"
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // Settle reports the broker's response for each batch to its step. It returns the frame for the

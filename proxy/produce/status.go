@@ -3,9 +3,9 @@ package produce
 import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/report/notices"
 	"github.com/oncegate/oncegate/proxy/report/roster"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // countForwarded tells the counters which batches of p go upstream, and how.

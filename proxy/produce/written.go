@@ -8,8 +8,8 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/proxy/writer"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
@@ -23,7 +23,7 @@ type owner struct{ *Pipeline }
 func (s owner) Stamped(part *writer.Part)   { s.stamping.Stamped(part) }
 func (s owner) Unstamped(part *writer.Part) { s.stamping.Unstamped(part) }
 
-func (s owner) Completed(part *writer.Part) { s.idfilter.NoteCompleted(part) }
+func (s owner) Completed(part *writer.Part) { s.idfilter.FinishCompleted(part) }
 func (s owner) Filter(jobs []*writer.Job)   { s.idfilter.Filter(jobs) }
 
 func (s owner) Done(part *writer.Part) {
@@ -36,7 +36,7 @@ func (s owner) Done(part *writer.Part) {
 	}
 	if part.Outcome == core.Stored {
 		if b.Rule != nil {
-			s.idfilter.NoteWritten(part)
+			s.idfilter.FinishWritten(part)
 		}
 		s.noteWritten(part)
 	} else {

@@ -31,13 +31,13 @@ type Counters struct {
 	Rescued            atomic.Uint64 // batches that Oncegate sent again successfully after their response was lost
 	Doubts             atomic.Uint64 // stamped batches that were sent, and whose client missed the acknowledgement
 	RecordsLeftOut     atomic.Uint64 // records without a producer id that were skipped because they were stored already
-	KeysLeftOut        atomic.Uint64 // records that were skipped because their ids were stored already
-	KeysChanged        atomic.Uint64 // the conflicts among them; the metric is keys_reused_total
-	KeysRepeated       atomic.Uint64 // the same on topics that are only observed, where they were stored again
+	IDsLeftOut         atomic.Uint64 // records that were skipped because their ids were stored already
+	IDConflicts        atomic.Uint64 // the conflicts among them; the metric is keys_reused_total
+	IDsRepeated        atomic.Uint64 // the same on topics that are only observed, where they were stored again
 	OtherValues        atomic.Uint64 // stored records whose record key had another value before
-	Keyless            atomic.Uint64 // records on topics with a rule that were stored without using an id
-	KeysUnchecked      atomic.Uint64 // records that were stored without a check of their ids, since the shared store was down or their slot could not be read
-	KeysRejected       atomic.Uint64 // records that a rule has refused
+	WithoutID          atomic.Uint64 // records on topics with a rule that were stored without using an id
+	IDsUnchecked       atomic.Uint64 // records that were stored without a check of their ids, since the shared store was down or their slot could not be read
+	IDsRejected        atomic.Uint64 // records that a rule has refused
 	Connections        atomic.Int64  // client connections open now
 	ConnectionsRefused atomic.Uint64 // client connections refused because of a limit
 	Clients            Clients       // retries and errors by client id

@@ -7,10 +7,10 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
 	"github.com/oncegate/oncegate/proxy/report/notices"
 	"github.com/oncegate/oncegate/proxy/report/roster"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // This file is about the client: it may have to wait, and it may go.
@@ -298,7 +298,7 @@ func (s *Set) Look(f func(roster.Line, roster.Entry)) {
 		e := roster.Entry{Stored: min(w.stored-w.skipped, dedup.MaxInFlight), InFlight: w.core.InFlight(), Used: s.cfg.Clock.At(w.used)}
 		how := roster.ByStamp
 		if w.hasRule {
-			how = roster.ByKey
+			how = roster.ByID
 		}
 		if e.Stored+e.InFlight > 0 {
 			f(roster.Line{Owner: s.client.Owner(), Topic: at.Topic, Partition: at.Index, How: how}, e)

@@ -2,7 +2,7 @@ package writer
 
 import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // failure is a retriable error that all parts of a writer have got. The client's further batches get it too, as long as they

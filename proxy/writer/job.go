@@ -4,8 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
@@ -60,7 +61,7 @@ func (s *Set) Flush() {
 			s.isGathering = false
 			for _, w := range s.gathered {
 				w.isGathered = false
-				s.markReady(w)
+				s.setReady(w)
 			}
 			clear(s.gathered)
 			s.gathered = s.gathered[:0]
@@ -168,7 +169,7 @@ func (j *Job) stopPreparing() {
 	r.preparing--
 	if r.preparing == 0 {
 		for _, other := range r.jobs {
-			j.set.markReady(other.writer)
+			j.set.setReady(other.writer)
 		}
 	}
 }
@@ -193,7 +194,7 @@ func (j *Job) Write(batch []byte, slot core.Stamp) Result {
 		described := s.describe(p)
 		described.Acks0 = first.usesAcks0()
 		w.core.Put(described)
-		s.markReady(w)
+		s.setReady(w)
 	})
 	select {
 	case r := <-j.result:
@@ -234,7 +235,7 @@ func (p *Part) Shorten(rest []byte) {
 }
 
 // Retarget is called if the topic was created again. The client has named it, so it means the new one.
-func (j *Job) Retarget(id [16]byte) {
+func (j *Job) Retarget(id kafkaid.TopicID) {
 	j.set.conn.Lock()
 	defer j.set.conn.Unlock()
 	j.To.TopicID, j.writer.TopicID = id, id
@@ -276,9 +277,9 @@ func (j *Job) end(limit int, failure *wire.PartitionResponse) {
 		if failure != nil {
 			s.failAs(w, *failure, isOwnError)
 		}
-		s.markReady(w)
+		s.setReady(w)
 		if s.linger.FilterEnded(s.cfg.Clock.Now()) {
-			s.markAllReady()
+			s.setAllReady()
 		}
 	})
 }

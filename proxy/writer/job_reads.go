@@ -9,7 +9,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // A job's questions take the way of its writes: to the leader, with the client's id, and with its login if it has one.
@@ -72,7 +72,7 @@ func (j *Job) askOnce(ctx context.Context, req kmsg.Request) (kmsg.Response, err
 	s, links := j.set, make(chan *link, 1)
 	s.change(func() {
 		j.wantsLink = links
-		s.markReady(j.writer)
+		s.setReady(j.writer)
 	})
 	defer func() {
 		s.conn.Lock()

@@ -19,7 +19,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy/conn/endpoint"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // link is a connection to a broker. It is the client's upstream connection, called home, or one of the set's own. Those
@@ -218,7 +218,7 @@ func (l *link) end() {
 		if w.link == l && !l.isOpen {
 			s.noteUnreachable(w, now)
 		}
-		s.markReady(w)
+		s.setReady(w)
 	}
 }
 

@@ -101,7 +101,7 @@ func (s *Set) dequeue(l *link, now int64) {
 		}
 	}
 	for _, w := range all {
-		s.markReady(w)
+		s.setReady(w)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/backoff"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // This file keeps a client's order when it moves to another connection.
@@ -42,7 +42,7 @@ func (s *Set) QueueBehind(w *Writer, older *Set) {
 		s.change(func() {
 			at := slices.Index(w.queuedBehind, older)
 			w.queuedBehind = slices.Delete(w.queuedBehind, at, at+1)
-			s.markReady(w)
+			s.setReady(w)
 		})
 	})
 }

@@ -14,9 +14,10 @@ import (
 
 	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -131,7 +132,7 @@ func (s *Set) isValid(p *producer) bool {
 func (s *Set) NeedsProducer(w *Writer) bool {
 	s.conn.Lock()
 	defer s.conn.Unlock()
-	isProven := w != nil && w.producer != nil && w.TopicID != [16]byte{} && !s.client.SASLPassthrough.Load()
+	isProven := w != nil && w.producer != nil && w.TopicID != kafkaid.NoTopicID && !s.client.SASLPassthrough.Load()
 	return !isProven && !s.isValid(s.producer)
 }
 
@@ -193,7 +194,7 @@ func (s *Set) replaceProducer(p *producer) {
 			delete(p.left, w.Partition)
 			p.forget()
 		}
-		if w.TopicID == [16]byte{} { // nothing proves that its producer id still belongs to this cluster
+		if w.TopicID == kafkaid.NoTopicID { // nothing proves that its producer id still belongs to this cluster
 			w.core.EndEpoch()
 		}
 	}
@@ -232,7 +233,7 @@ func (s *Set) leaseInBackground(w *Writer) {
 			s.leasing = false
 			if err == nil {
 				s.replaceProducer(p)
-				s.markAllReady()
+				s.setAllReady()
 				return
 			}
 			for _, w := range slices.Clone(s.busy) {

@@ -7,9 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
@@ -125,7 +126,7 @@ func (f *flight) isPartOfClientsRequest(out *outgoing) bool {
 // address is a partition as a broker sees it.
 type address struct {
 	name  string
-	id    [16]byte // only if the name is unknown
+	id    kafkaid.TopicID // only if the name is unknown
 	index int32
 }
 

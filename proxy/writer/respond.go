@@ -11,8 +11,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
@@ -128,7 +129,7 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 			p.Part.Lost = true
 		}
 	}
-	if produceerr.OfCode(a.ErrorCode).Cause == produceerr.NoTopic && w.TopicID == [16]byte{} {
+	if produceerr.OfCode(a.ErrorCode).Cause == produceerr.NoTopic && w.TopicID == kafkaid.NoTopicID {
 		w.core.Retries = false // without a topic id, a new topic would look like the old one
 	}
 	mustSeek := w.core.Respond(out.ticket, r, now)
@@ -138,7 +139,7 @@ func (s *Set) respond(out *outgoing, a wire.PartitionResponse, isLost bool, now 
 		s.client.Counts().Hidden.Add(1)
 		s.seek(w, a, isLost, now)
 	}
-	s.markReady(w)
+	s.setReady(w)
 }
 
 // checkReplicaWait reports whether a batch that has found too few replicas goes again, and records when that wait began.

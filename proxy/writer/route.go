@@ -11,9 +11,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/produceerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -98,7 +99,7 @@ func (s *Set) confirm(l *link, w *Writer) {
 		return
 	}
 	l.confirmed[w.Topic] = false
-	l.ask(aboutTopics([]string{w.Name}, w.TopicID != [16]byte{}), func(resp kmsg.Response) {
+	l.ask(aboutTopics([]string{w.Name}, w.TopicID != kafkaid.NoTopicID), func(resp kmsg.Response) {
 		meta, ok := resp.(*kmsg.MetadataResponse)
 		if !ok || len(meta.Topics) != 1 {
 			l.cut()
@@ -115,7 +116,7 @@ func (s *Set) confirm(l *link, w *Writer) {
 				s.seek(other, lost, true, s.cfg.Clock.Now())
 			}
 		}
-		s.markAllReady()
+		s.setAllReady()
 	})
 }
 
@@ -276,7 +277,7 @@ func (s *Set) question() (q question, attempts int) {
 		if !slices.Contains(q.names, w.Name) {
 			q.names = append(q.names, w.Name)
 		}
-		q.withIDs = q.withIDs || w.TopicID != [16]byte{}
+		q.withIDs = q.withIDs || w.TopicID != kafkaid.NoTopicID
 		q.wasDenied = q.wasDenied || w.refusal != nil
 		lacksLeader = lacksLeader || w.leaderless.HasSign() && w.attempts > 1 || w.unreachable.HasSign()
 	}
@@ -347,7 +348,7 @@ const (
 
 // refusalIn returns the error for a writer's parts, if metadata shows that its topic is gone or forbidden.
 func (w *Writer) refusalIn(t *kmsg.MetadataResponseTopic) int16 {
-	isOther := w.TopicID != [16]byte{} && t.TopicID != [16]byte{} && t.TopicID != w.TopicID
+	isOther := w.TopicID != kafkaid.NoTopicID && t.TopicID != kafkaid.NoTopicID && t.TopicID != w.TopicID
 	switch {
 	case t.ErrorCode != wire.None && t.ErrorCode != wire.UnknownTopicOrPartition:
 		return t.ErrorCode
@@ -389,7 +390,7 @@ func (s *Set) follow(w *Writer, p *kmsg.MetadataResponseTopicPartition, meta *km
 	if isReplaced(w.link) && w.core.InFlight() == 0 {
 		w.link = nil
 	}
-	s.markReady(w)
+	s.setReady(w)
 }
 
 const (
@@ -466,5 +467,5 @@ func (s *Set) watchLinks(now int64) {
 			l.cut()
 		}
 	}
-	s.markAllReady()
+	s.setAllReady()
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/report/notices"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
@@ -107,7 +107,7 @@ func (s *Set) search(w *Writer, l *link) {
 			if w.core.IsSearchBeforeResend() == isBeforeResend {
 				s.searched(w, all, found, err)
 			}
-			s.markReady(w)
+			s.setReady(w)
 		})
 	})
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
@@ -224,13 +224,13 @@ func (s *Set) wakeAt(at, now int64) {
 	s.timer = time.AfterFunc(time.Duration(at-now), func() {
 		s.change(func() {
 			s.timerAt = 0
-			s.markAllReady()
+			s.setAllReady()
 		})
 	})
 }
 
-func (s *Set) markAllReady() {
+func (s *Set) setAllReady() {
 	for _, w := range s.busy {
-		s.markReady(w)
+		s.setReady(w)
 	}
 }

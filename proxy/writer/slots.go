@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/dedup/sequence"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
@@ -16,7 +17,7 @@ import (
 
 // slotsOf names a partition in every cluster.
 type slotsOf struct {
-	topic [16]byte
+	topic kafkaid.TopicID
 	index int32
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
 	"github.com/oncegate/oncegate/proxy/conn/endpoint"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // Unattended returns a set that has no client, for the batches that an earlier process has left. known has their topics.

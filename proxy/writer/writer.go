@@ -42,10 +42,11 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/versions"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 	"github.com/oncegate/oncegate/proxy/writer/followers"
 )
@@ -182,9 +183,9 @@ type Result struct {
 // Target is a partition, and how the client writes to it.
 type Target struct {
 	topics.Partition
-	Name    string   // "" if the topic is unknown
-	TopicID [16]byte // zero if it is unknown
-	Version int16    // of the client's Produce requests
+	Name    string          // "" if the topic is unknown
+	TopicID kafkaid.TopicID // zero if it is unknown
+	Version int16           // of the client's Produce requests
 }
 
 // Writer writes one client's batches to one partition.
@@ -254,7 +255,7 @@ type Set struct {
 
 	// busy has exactly the writers whose core has parts, in no order.
 	busy []*Writer
-	// ready has the writers that may be able to send. Whatever can unblock a writer must call markReady, since Send looks at
+	// ready has the writers that may be able to send. Whatever can unblock a writer must call setReady, since Send looks at
 	// no others.
 	ready []*Writer
 	home  *link   // the client's upstream connection; nil once it has broken
@@ -351,14 +352,14 @@ func (s *Set) Open(to Target, handles uint64) *Writer {
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	if w := s.Find(to.Partition); w != nil {
-		w.Name, w.TopicID, w.Version, w.HasTopicID = to.Name, to.TopicID, to.Version, to.TopicID != [16]byte{}
+		w.Name, w.TopicID, w.Version, w.HasTopicID = to.Name, to.TopicID, to.Version, to.TopicID != kafkaid.NoTopicID
 		return w
 	}
 	if s.writers == nil {
 		s.start()
 	}
 	w := newWriter(s.cfg, to)
-	w.handles, w.HasTopicID = handles, to.TopicID != [16]byte{}
+	w.handles, w.HasTopicID = handles, to.TopicID != kafkaid.NoTopicID
 	s.producer.handOn(w)
 	s.writers[to.Partition] = w
 	return w
@@ -408,7 +409,7 @@ func (s *Set) Add(w *Writer, p *Part) {
 		s.failAs(w, *failure, w.failure != nil && w.failure.isOwn)
 		return
 	}
-	s.markReady(w)
+	s.setReady(w)
 }
 
 // usesAcks0 reports whether the part's client uses acks=0.
@@ -462,7 +463,7 @@ func (s *Set) describe(p *Part) core.Part[*Part] {
 	return c
 }
 
-func (s *Set) markReady(w *Writer) {
+func (s *Set) setReady(w *Writer) {
 	if !w.isReady {
 		w.isReady, s.ready = true, append(s.ready, w)
 	}

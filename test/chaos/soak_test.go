@@ -46,8 +46,8 @@ func TestSoak(t *testing.T) {
 		t.Skip("only with -minutes")
 	}
 	kafka.RequireTools(t, missing())
-	w := build(t, startKafka(t, clusterOptions()), append(keySettings, "IN_DOUBT_TTL="+soakTTL.String())...)
-	keys := w.prepareKeys(t)
+	w := build(t, startKafka(t, clusterOptions()), append(ruleSettings, "IN_DOUBT_TTL="+soakTTL.String())...)
+	keys := w.prepareIDs(t)
 	mixed := append(franz, javaPair)
 	length := time.Duration(*minutes) * time.Minute
 	// Java's program needs the number of records in advance. It writes about 160 a second.
@@ -59,7 +59,7 @@ func TestSoak(t *testing.T) {
 	o := w.runs(t, fmt.Sprintf("soak of %v", length), mixed, nil, func(s *session) {
 		stop := make(chan struct{})
 		var sampling sync.WaitGroup
-		finishKeys := keys.start(t)
+		finishIDs := keys.start(t)
 		began := time.Now()
 		sampling.Go(func() {
 			for ticks := time.NewTicker(sampleEvery); ; {
@@ -84,7 +84,7 @@ func TestSoak(t *testing.T) {
 		close(stop)
 		sampling.Wait()
 		s.heal(t, s.topic)
-		finishKeys()
+		finishIDs()
 	})
 	wrong := append(growing(all), keys.judge(t, w.cluster)...)
 	for _, figure := range growing(sharing) {

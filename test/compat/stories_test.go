@@ -97,7 +97,7 @@ func numbered(sequence int32) message {
 
 var rules = []string{"IDEMPOTENCY_KEYS=by-header header:id enforce; by-key key enforce; by-content content enforce"}
 
-// withKeys has a message for each kind of digest, in the order in which they are stored.
+// withIDs has a message for each kind of digest, in the order in which they are stored.
 var withKeys = []retry{
 	{message{topic: "by-header", id: "1", value: "pay"}, 0},
 	{message{topic: "by-header", id: "2", value: "pay"}, 1},

@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
@@ -21,9 +21,9 @@ func open(addr string) (*redisstore.Store, error) {
 }
 
 // record returns record number n. Its key is as random as a digest.
-func record(n int64) keys.Record {
+func record(n int64) ids.Record {
 	random := rand.NewPCG(uint64(n), 1)
-	return keys.Record{Key: keys.Key{random.Uint64(), random.Uint64()}, Fingerprint: random.Uint64(), Sum: uint16(random.Uint64())}
+	return ids.Record{ID: ids.ID{random.Uint64(), random.Uint64()}, Fingerprint: random.Uint64(), Sum: uint16(random.Uint64())}
 }
 
 // claim tries again while the store stalls, as a producer would.
@@ -63,14 +63,14 @@ func (p plan) add(ctx context.Context, addr string, have, want int64) (added int
 
 // store stores a batch of records. The offset of each is its number.
 func store(s *redisstore.Store, from, to int64) error {
-	b := &redisstore.Batch{Slot: keys.Slot{Topic: [16]byte{1}, ProducerID: from + 1, From: from}, At: time.Now().UnixMilli()}
+	b := &redisstore.Batch{Slot: ids.Slot{Topic: [16]byte{1}, ProducerID: from + 1, From: from}, At: time.Now().UnixMilli()}
 	for n := from; n < to; n++ {
 		b.Records = append(b.Records, record(n))
 	}
 	if err := claim(s, b); err != nil {
 		return err
 	}
-	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
+	table, _ := ids.Shared(b.Records, b.Held, b.Slot)
 	v := table.Submit(b.Records, b.Slot)
 	if len(v.Write) != len(b.Records) {
 		return fmt.Errorf("of %d new keys, the store takes only %d for new", len(b.Records), len(v.Write))
@@ -88,7 +88,7 @@ func verify(addr string, have int64) error {
 		return err
 	}
 	defer s.Close()
-	b := &redisstore.Batch{Slot: keys.Slot{Topic: [16]byte{1}}, At: time.Now().UnixMilli()}
+	b := &redisstore.Batch{Slot: ids.Slot{Topic: [16]byte{1}}, At: time.Now().UnixMilli()}
 	step := max(1, have/1000)
 	for n := int64(0); n < have; n += step {
 		b.Records = append(b.Records, record(n))

@@ -34,7 +34,7 @@ func TestDeterminism(t *testing.T) {
 	skipIfShuffled(t)
 	const runsOfASeed = 4
 	all, odd := 0, 0
-	eachPlace(t, func(t *testing.T, place keyPlace) {
+	eachPlace(t, func(t *testing.T, place idPlace) {
 		for seed := range uint64(tenth(20) / 2) {
 			p := place.plan(*firstFlag + seed)
 			runs, most := make(map[uint64]int), 0 // by digest
@@ -84,7 +84,7 @@ func TestDigests(t *testing.T) {
 		t.Fatal("use either -write-digests or -compare-digests")
 	case *writeFlag != "":
 		var file []byte
-		for place := range keyPlaces {
+		for place := range idPlaces {
 			for i := range uint64(seeds()) {
 				p := place.plan(*firstFlag + i)
 				file = fmt.Appendf(file, digestLine, placeNames[place], p.seed, steadyDigest(t, p))
@@ -111,7 +111,7 @@ func compareDigests(t *testing.T, name string) {
 		var kind string
 		var seed, digest uint64
 		_, err := fmt.Sscanf(line, digestLine, &kind, &seed, &digest)
-		place := keyPlace(slices.Index(placeNames[:], kind))
+		place := idPlace(slices.Index(placeNames[:], kind))
 		if err != nil || place < 0 {
 			t.Fatalf("%s:%d: %q is no line of -write-digests", name, lines, line)
 		}

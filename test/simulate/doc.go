@@ -35,7 +35,7 @@
 //
 // # Keys
 //
-// Each seed has two more plans, in which the topic has idempotency keys (keyplan_test.go). In one the
+// Each seed has two more plans, in which the topic has idempotency keys (idplan_test.go). In one the
 // keys are in memory, with a STATE_DIR that lasts, or that each restart loses. In the other, up to three Oncegates share a store,
 // which can be slow, cut off, down or emptied (store_test.go). The applications repeat keys of other
 // producers, sessions and partitions. All records with one key are one message, and the referee counts
@@ -112,7 +112,7 @@
 //
 // The control runs the same plans without deduplication: the producers send no producer id, stamping
 // is off, and the topic has no rule. It must find duplicates, but no lost records. The checks must also
-// find bugs that are planted in the proxy (planted_test.go, keybugs_test.go). The referee for streams must
+// find bugs that are planted in the proxy (planted_test.go, idbugs_test.go). The referee for streams must
 // acquit Kafka alone, and find the bugs that are planted in that twin (streambugs_test.go).
 //
 // TestDigests shows that a change leaves the traces of all seeds as they were (determinism_test.go).

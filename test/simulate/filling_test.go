@@ -20,7 +20,7 @@ import (
 func filled(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, 60))
 	p := pick(r, inStore.plan, inStore.payments)(seed)
-	p.kind, p.keys.rebuild, p.keys.forward = "filled", true, false
+	p.kind, p.ids.rebuild, p.ids.forward = "filled", true, false
 	// Nobody waits for a partition without a leader, so that would excuse each duplicate.
 	p.faults = slices.DeleteFunc(p.faults, func(f fault) bool { return f.action == restartBroker })
 	for i := range p.clients {
@@ -28,7 +28,7 @@ func filled(seed uint64) plan {
 	}
 	for _, begins := range []time.Duration{4 * time.Second, 8 * time.Second} {
 		again := pick(r, p.clients...)
-		again.id, again.begins, again.site = len(p.clients), begins, r.IntN(p.keys.sites)
+		again.id, again.begins, again.site = len(p.clients), begins, r.IntN(p.ids.sites)
 		p.clients = append(p.clients, again)
 		p.faults = append(p.faults, fault{moment: pick(r, sent, sent, claiming, claimed), from: begins, action: rewindStore, time: pick(r, 0, 30*time.Millisecond, 3*time.Second)})
 	}

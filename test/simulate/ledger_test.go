@@ -6,28 +6,28 @@ import (
 	"slices"
 )
 
-// ledger is the referee's book for a topic with keys. It has an entry for each message. All records
-// with the same key are one message, whoever sends them to whatever partition. A record without a key
+// ledger is the referee's book for a topic with ids. It has an entry for each message. All records
+// with the same id are one message, whoever sends them to whatever partition. A record without an id
 // is a message of its own. The referee looks only at the clients and at the log.
 type ledger map[string]*entry
 
 type entry struct {
 	account    string // see accountOf
-	keyless    bool
+	withoutID  bool
 	records    int      // of the applications
 	arrivals   int      // how often it has reached a proxy
 	unasked    int      // arrivals with acks=0
 	owed       bool     // it must be in the log
-	restarts   int      // how often a process has lost its key
+	restarts   int      // how often a process has lost its id
 	excused    int      // further copies that the promise allows, if it has arrived often enough
 	partitions []int32  // to which it was sent
 	contents   []string // with which it was sent
 }
 
 // accountOf returns the name under which the copies of a record are counted. Equal records without a
-// key can't be told apart in the log, so they share an account for each partition.
+// id can't be told apart in the log, so they share an account for each partition.
 func (w *world) accountOf(partition int32, content string) string {
-	if key, has := w.plan.keys.keyOf(content); has {
+	if key, has := w.plan.ids.idOf(content); has {
 		return "key " + key
 	}
 	return fmt.Sprintf("%s in partition %d", content, partition)
@@ -37,12 +37,12 @@ func (w *world) accountOf(partition int32, content string) string {
 func (w *world) entryOf(b *clientBatch, i int) *entry {
 	account := w.accountOf(b.part.index, b.values[i])
 	name := account
-	_, has := w.plan.keys.keyOf(b.values[i])
+	_, has := w.plan.ids.idOf(b.values[i])
 	if !has {
 		name = b.recordName(i)
 	}
 	if w.ledger[name] == nil {
-		w.ledger[name] = &entry{account: account, keyless: !has}
+		w.ledger[name] = &entry{account: account, withoutID: !has}
 	}
 	return w.ledger[name]
 }
@@ -58,9 +58,9 @@ func (w *world) copies() map[string]int {
 	return all
 }
 
-// keysArrived notes that a batch has reached a proxy.
-func (w *world) keysArrived(b *clientBatch) {
-	unchecked := w.plan.keys.forward && w.store != nil && w.now() < w.store.troubled
+// idsArrived notes that a batch has reached a proxy.
+func (w *world) idsArrived(b *clientBatch) {
+	unchecked := w.plan.ids.forward && w.store != nil && w.now() < w.store.troubled
 	for i := range b.values {
 		e := w.entryOf(b, i)
 		e.arrivals++
@@ -72,15 +72,15 @@ func (w *world) keysArrived(b *clientBatch) {
 		if b.c.plan.noAcks {
 			e.unasked++
 		}
-		// Nothing tells the retry of a record without a key or a producer id from a new record.
-		if unchecked || e.keyless && !b.c.plan.idempotent {
+		// Nothing tells the retry of a record without an id or a producer id from a new record.
+		if unchecked || e.withoutID && !b.c.plan.idempotent {
 			e.excused++
 		}
 	}
 	b.reached = w.now()
 }
 
-// storeLost notes that the store has lost keys. Each message that came before may be stored once more, unless its key is
+// storeLost notes that the store has lost ids. Each message that came before may be stored once more, unless its id is
 // read from the log.
 func (w *world) storeLost() {
 	copies := w.copies()
@@ -92,11 +92,11 @@ func (w *world) storeLost() {
 }
 
 func (w *world) isRebuilt(e *entry, copies map[string]int) bool {
-	return w.plan.keys.rebuild && !e.keyless && copies[e.account] > 0
+	return w.plan.ids.rebuild && !e.withoutID && copies[e.account] > 0
 }
 
-// memoryLost notes that a process begins without the keys of the previous one. Each message that came
-// before may be stored once more, unless its key is rebuilt from the log.
+// memoryLost notes that a process begins without the ids of the previous one. Each message that came
+// before may be stored once more, unless its id is rebuilt from the log.
 func (w *world) memoryLost() {
 	copies := w.copies()
 	for _, e := range w.ledger {
@@ -112,22 +112,22 @@ func (w *world) allowed(e *entry) int {
 	most := max(0, e.arrivals-1)
 	if w.lossy > 0 { // after a fault, a batch with acks=0 may be forwarded as it came
 		n += e.unasked
-		if w.plan.keys.payments.letters { // then also with the records that its earlier turns have stored
+		if w.plan.ids.payments.letters { // then also with the records that its earlier turns have stored
 			most += e.unasked
 		}
 	}
 	return min(n, most)
 }
 
-// keysUnchecked notes that requests which have arrived may be forwarded without a look at their keys.
-func (w *world) keysUnchecked() {
+// idsUnchecked notes that requests which have arrived may be forwarded without a look at their ids.
+func (w *world) idsUnchecked() {
 	for _, e := range w.ledger {
 		e.excused += e.arrivals
 	}
 }
 
-// keysAcknowledged checks a success when the client gets it.
-func (w *world) keysAcknowledged(b *clientBatch) {
+// idsAcknowledged checks a success when the client gets it.
+func (w *world) idsAcknowledged(b *clientBatch) {
 	copies := w.copies()
 	for i, content := range b.values {
 		e := w.entryOf(b, i)
@@ -137,7 +137,7 @@ func (w *world) keysAcknowledged(b *clientBatch) {
 			return
 		}
 	}
-	if w.plan.keys.payments.isSet() {
+	if w.plan.ids.payments.isSet() {
 		w.paymentsAcknowledged(b)
 	}
 	if b.offset >= 0 {
@@ -181,9 +181,9 @@ func (w *world) keepsOrder(part *clientPart) bool {
 	return w.dedup && c.plan.idempotent && !c.moved && w.log.partitions[part.index].leaderEpoch == 0
 }
 
-// verifyKeys checks the log of a topic with keys. It counts each account both ways: a message that was
+// verifyIDs checks the log of a topic with ids. It counts each account both ways: a message that was
 // acknowledged needs a copy, and a copy needs a message.
-func (w *world) verifyKeys() {
+func (w *world) verifyIDs() {
 	type sums struct {
 		owed, meant, allowed int
 		partitions           []int32
@@ -202,7 +202,7 @@ func (w *world) verifyKeys() {
 		a.allowed += w.allowed(e)
 		a.partitions = append(a.partitions, e.partitions...)
 		accounts[e.account] = a
-		if !e.keyless && e.records > 0 {
+		if !e.withoutID && e.records > 0 {
 			w.sum.keys++
 			w.sum.repeats += e.records - 1
 		}
@@ -260,14 +260,14 @@ func (w *world) oweUnasked() {
 	}
 }
 
-// keyOrder checks that the log has a client's records in their order. Nobody else has their keys.
-// Records without a key don't count, since an error can change their place.
+// keyOrder checks that the log has a client's records in their order. Nobody else has their ids.
+// Records without an id don't count, since an error can change their place.
 func (w *world) keyOrder(part *clientPart) {
 	log, last := w.log.partitions[part.index].log, -1
 	for _, b := range part.batches {
 		for i, content := range b.values {
 			first := slices.Index(log, content)
-			if e := w.entryOf(b, i); first < 0 || b.state == gaveUp || e.keyless || e.records > 1 {
+			if e := w.entryOf(b, i); first < 0 || b.state == gaveUp || e.withoutID || e.records > 1 {
 				continue
 			}
 			if first < last {

@@ -16,7 +16,7 @@ type plan struct {
 	giveUp     time.Duration
 	idle       time.Duration
 	journal    bool
-	keys       keysPlan
+	ids        idsPlan
 	clients    []clientPlan
 	faults     []fault
 
@@ -49,11 +49,11 @@ type clientPlan struct {
 	begins     time.Duration // it waits so long before its first batch
 
 	// Only for a topic with keys:
-	ids      ids
-	keyless  int  // percentage of the records that have no key
-	variants int  // percentage of those with a key that are tombstones, new deliveries or invalid
-	site     int  // where it connects first
-	roams    bool // may go to another site when it has lost a connection
+	ids       ids
+	withoutID int  // percentage of the records that have no key
+	variants  int  // percentage of those with a key that are tombstones, new deliveries or invalid
+	site      int  // where it connects first
+	roams     bool // may go to another site when it has lost a connection
 }
 
 // content is the kind of records that a client sends.
@@ -320,7 +320,7 @@ func (c clientPlan) String() string {
 		{c.noAcks, "acks=0"},
 		{c.tries > 0, fmt.Sprintf("gives up after %d tries", c.tries)},
 		{c.ids != noIDs, idNames[c.ids]},
-		{c.keyless > 0, fmt.Sprintf("%d%% of its records have no key", c.keyless)},
+		{c.withoutID > 0, fmt.Sprintf("%d%% of its records have no key", c.withoutID)},
 		{c.variants > 0, fmt.Sprintf("%d%% are tombstones, new deliveries or invalid", c.variants)},
 		{c.site > 0, fmt.Sprintf("begins at site %d", c.site)},
 		{c.begins > 0, fmt.Sprintf("begins after %v", c.begins)},
@@ -336,10 +336,10 @@ func (c clientPlan) String() string {
 func (p plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d brokers, %d partitions, UPSTREAM_GIVE_UP=%v, DEDUP_IDLE=%v, STATE_DIR set: %v\n", p.seed, p.brokers, p.partitions, p.giveUp, p.idle, p.journal)
-	if p.keys.place != noKeys {
-		fmt.Fprintf(&b, "  %v\n", p.keys)
+	if p.ids.place != noRule {
+		fmt.Fprintf(&b, "  %v\n", p.ids)
 	}
-	if p.keys.place == inStore {
+	if p.ids.place == inStore {
 		fmt.Fprintf(&b, "  the store has MSETEX: %v\n", p.hasMSETEX())
 	}
 	for _, c := range p.clients {

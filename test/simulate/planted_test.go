@@ -25,13 +25,13 @@ const (
 	answersSwapped      // two answers come in the wrong order
 	equalIsRetry        // an equal message with the same client id is treated as a retry
 
-	// On a topic with keys (keybugs_test.go):
+	// On a topic with keys (idbugs_test.go):
 	seenIsStored    // a key counts as stored as soon as it has arrived
 	retryHasNewSlot // a pending key is written again outside its slot
 	slotNotRead     // a broker's success counts, although the slot may hold other records
 	slotMisread     // the records in a slot are not recognised
-	keysNotRestored // a new process begins without the keys
-	keysForgotten   // keys are forgotten within the window
+	idsNotRestored  // a new process begins without the keys
+	idsForgotten    // keys are forgotten within the window
 	pendingIsStored // a key that is pending in the store counts as stored
 	claimExpires    // a pending key is free again after a moment
 	groupIsSplit    // a group counts as claimed although only a part of it was free
@@ -70,8 +70,8 @@ var planted = [bugs]struct {
 	retryHasNewSlot: {"a retry has a new slot", "memory", "twice", 2},
 	slotNotRead:     {"the slot is not read", "shared", "lost", 41},
 	slotMisread:     {"the slot is misread", "shared", "twice", 3},
-	keysNotRestored: {"keys are not restored", "memory", "twice", 7},
-	keysForgotten:   {"keys are forgotten early", "memory", "twice", 2},
+	idsNotRestored:  {"keys are not restored", "memory", "twice", 7},
+	idsForgotten:    {"keys are forgotten early", "memory", "twice", 2},
 	pendingIsStored: {"a pending key is stored", "shared", "lost", 2},
 	claimExpires:    {"a claim expires", "shared", "twice", 3},
 	groupIsSplit:    {"a group is split", "shared", "twice", 4},
@@ -132,7 +132,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				}
 				small := shrink(p, finds)
 				// A plan with filling may take another course each time; see the package's comment.
-				isFilled := small.keys.place == inStore && small.keys.rebuild
+				isFilled := small.ids.place == inStore && small.ids.rebuild
 				if !isFilled && !simulate(t, small, options{bug: g}).broke(how.breaks) {
 					t.Errorf("seed %d: the smallest plan that failed does not fail again:\n%v", p.seed, small)
 					return

@@ -25,7 +25,7 @@ func (w *world) arrived(c *client, a *request) {
 	for _, b := range a.batches {
 		b.all = append(b.all, a)
 		if w.ledger != nil {
-			w.keysArrived(b)
+			w.idsArrived(b)
 			continue
 		}
 		if w.outrun(a, b) {

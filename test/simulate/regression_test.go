@@ -113,9 +113,9 @@ var regressions = []regression{
 		"acks=0 stores a record without a key once",
 		plan{
 			seed: 1209, brokers: 1, partitions: 1, giveUp: 5 * time.Second, idle: time.Minute,
-			keys: keysPlan{place: inMemory, by: records.ByHeader},
+			ids: idsPlan{place: inMemory, by: records.ByHeader},
 			clients: []clientPlan{
-				{version: 9, times: current, noAcks: true, inFlight: 1, partitions: []int32{0}, batches: 3, records: 20, think: 2 * time.Second, ids: ownIDs, keyless: 50},
+				{version: 9, times: current, noAcks: true, inFlight: 1, partitions: []int32{0}, batches: 3, records: 20, think: 2 * time.Second, ids: ownIDs, withoutID: 50},
 			},
 			faults: []fault{{moment: appended, nth: 1, action: failAfter, code: codeTimedOut}},
 		},
@@ -123,7 +123,7 @@ var regressions = []regression{
 }
 
 func TestRegressions(t *testing.T) {
-	for _, r := range slices.Concat(regressions, keyRegressions) {
+	for _, r := range slices.Concat(regressions, idRegressions) {
 		t.Run(r.name, func(t *testing.T) {
 			w := simulate(t, r.plan, options{loud: true})
 			if len(w.found) > 0 {

@@ -21,7 +21,7 @@ import (
 var (
 	seedFlag    = flag.Uint64("seed", 0, "the seed that TestSeed runs; it prints the trace")
 	seedsFlag   = flag.Int("seeds", 0, "how many seeds of each kind TestSeeds and TestDigests run (default 300, with -short or without -run 20); TestControl and TestDeterminism run a tenth of them")
-	keysFlag    = flag.String("keys", "none", "the kind of plan for TestSeed: none, memory, shared, memory-payments, shared-payments, filled or tried")
+	idsFlag     = flag.String("keys", "none", "the kind of plan for TestSeed: none, memory, shared, memory-payments, shared-payments, filled or tried")
 	firstFlag   = flag.Uint64("first", 1, "the first seed")
 	timeFlag    = flag.Duration("for", 9*time.Minute, "time limit of TestSeeds and of TestControl for each kind of plan; they fail if it is too short for all seeds")
 	bugFlag     = flag.String("bug", "none", "the `name` of a planted bug for TestSeed")
@@ -62,15 +62,15 @@ func tenth(least int) int {
 }
 
 // eachPlace runs a subtest for the plans without keys, with keys in memory, and with a shared store.
-func eachPlace(t *testing.T, test func(*testing.T, keyPlace)) {
-	for place := range keyPlaces {
+func eachPlace(t *testing.T, test func(*testing.T, idPlace)) {
+	for place := range idPlaces {
 		t.Run("keys="+placeNames[place], func(t *testing.T) { test(t, place) })
 	}
 }
 
 // In each of many plans, all invariants of the package comment must hold.
 func TestSeeds(t *testing.T) {
-	eachPlace(t, func(t *testing.T, place keyPlace) {
+	eachPlace(t, func(t *testing.T, place idPlace) {
 		sum := many(t, place.plan, seeds(), options{})
 		t.Logf("%d seeds, %d faults, %d batches, %d retries, %d keys, %d repeats of them; %d acknowledged records, %d of them lost; duplicates: %d that the promise allows, %d that it forbids; %d batches acknowledged without an offset, %d forgotten by their broker",
 			sum.runs, sum.faults(), sum.batches, sum.retries, sum.keys, sum.repeats, sum.acknowledged, sum.lost, sum.allowed, sum.forbidden, sum.withoutOffset, sum.forgotten)
@@ -79,7 +79,7 @@ func TestSeeds(t *testing.T) {
 		case t.Failed():
 		case sum.faults() < sum.runs:
 			t.Errorf("only %d faults struck in %d runs", sum.faults(), sum.runs)
-		case place != noKeys && sum.repeats == 0:
+		case place != noRule && sum.repeats == 0:
 			t.Error("no application has repeated a key")
 		case place == inStore && sum.pipelines == 0:
 			t.Error("no claim has travelled through the simulated network, so no fault could strike one")
@@ -91,7 +91,7 @@ func TestSeeds(t *testing.T) {
 // faults would be harmless, and TestSeeds would show nothing. If the checks find a lost record
 // here, they are wrong.
 func TestControl(t *testing.T) {
-	eachPlace(t, func(t *testing.T, place keyPlace) {
+	eachPlace(t, func(t *testing.T, place idPlace) {
 		sum := many(t, place.plan, tenth(100), options{control: true})
 		t.Logf("control, without deduplication: %d seeds, %d batches, %d faults, %d repeats of keys: %d duplicates", sum.runs, sum.batches, sum.faults(), sum.repeats, sum.duplicates)
 		if sum.duplicates <= sum.repeats {
@@ -106,9 +106,9 @@ func TestSeed(t *testing.T) {
 	if *seedFlag == 0 {
 		t.Skip("run it with -seed N")
 	}
-	draw := kinds[*keysFlag]
+	draw := kinds[*idsFlag]
 	if draw == nil {
-		t.Fatalf("-keys %q is unknown; use one of %q", *keysFlag, slices.Sorted(maps.Keys(kinds)))
+		t.Fatalf("-keys %q is unknown; use one of %q", *idsFlag, slices.Sorted(maps.Keys(kinds)))
 	}
 	var names []string
 	for g := range bugs {
@@ -118,7 +118,7 @@ func TestSeed(t *testing.T) {
 	if o.bug < 0 {
 		t.Fatalf("-bug %q is unknown; use one of %q", *bugFlag, names[1:])
 	}
-	if o.bug != noBug && planted[o.bug].kind != "none" && *keysFlag == "none" {
+	if o.bug != noBug && planted[o.bug].kind != "none" && *idsFlag == "none" {
 		t.Fatalf("-bug %q needs -keys %s", o.bug, planted[o.bug].kind)
 	}
 	w := simulate(t, draw(*seedFlag), o)
@@ -164,7 +164,7 @@ func explain(t *testing.T, w *world, o options) {
 // again returns the command that repeats the run of a plan's seed.
 func again(p plan, o options) string {
 	s := fmt.Sprintf("go test ./test/simulate -count=1 -v -run TestSeed$ -seed %d", p.seed)
-	if p.keys.place != noKeys {
+	if p.ids.place != noRule {
 		s += " -keys " + p.kind
 	}
 	if o.control {
@@ -220,7 +220,7 @@ func (p plan) smaller() (all []plan) {
 			func(c *clientPlan) { c.newTimes = false },
 			func(c *clientPlan) { c.tries = 0 },
 			func(c *clientPlan) { c.think = 0 },
-			func(c *clientPlan) { c.keyless = 0 },
+			func(c *clientPlan) { c.withoutID = 0 },
 			func(c *clientPlan) { c.variants = 0 },
 			func(c *clientPlan) { c.roams = false },
 			func(c *clientPlan) { c.site = 0 },

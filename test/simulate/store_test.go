@@ -24,7 +24,7 @@ import (
 
 const storeAddr = "store:6379"
 
-// store is the shared store of keys. The proxy talks to it through the real internal/store/redisstore and
+// store is the shared store of ids. The proxy talks to it through the real internal/store/redisstore and
 // go-redis. miniredis runs the commands and the Lua scripts. It is called directly, so that the
 // simulation decides when a command runs.
 type store struct {
@@ -32,7 +32,7 @@ type store struct {
 
 	mu      sync.Mutex // protects what the proxy's goroutines use
 	data    *miniredis.Miniredis
-	aged    time.Duration // up to when keys have expired
+	aged    time.Duration // up to when ids have expired
 	starts  int
 	history []ranAt // since it was last emptied
 	down    bool
@@ -318,8 +318,8 @@ const noticing = 5 * time.Second
 // trouble notes that the store may not answer for some time from now.
 func (s *store) trouble(d time.Duration) {
 	s.troubled = max(s.troubled, s.w.now()+d+noticing)
-	if s.w.plan.keys.forward {
-		s.w.keysUnchecked()
+	if s.w.plan.ids.forward {
+		s.w.idsUnchecked()
 	}
 }
 

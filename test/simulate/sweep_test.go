@@ -37,7 +37,7 @@ func TestAFaultAtEachStep(t *testing.T) {
 			client.noAcks = tc.noAcks
 			p := plan{
 				seed: 1, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute, clients: []clientPlan{client, other},
-				keys:   keysPlan{place: inStore, by: records.ByHeader, sites: 2, race: true, forward: tc.forward},
+				ids:    idsPlan{place: inStore, by: records.ByHeader, sites: 2, race: true, forward: tc.forward},
 				faults: []fault{tc.fault},
 			}
 			f := &p.faults[0]
@@ -87,7 +87,7 @@ func TestTheStoreFailsBetweenTwoAttempts(t *testing.T) {
 			for nth := 1; ; nth++ {
 				p := plan{
 					seed: tc.seed, brokers: 2, partitions: 2, giveUp: 5 * time.Second, idle: time.Minute, clients: []clientPlan{client, other},
-					keys:   keysPlan{place: inStore, by: records.ByHeader, sites: 2, race: true, forward: tc.forward},
+					ids:    idsPlan{place: inStore, by: records.ByHeader, sites: 2, race: true, forward: tc.forward},
 					faults: slices.Clone(tc.faults),
 				}
 				for i := range p.faults {

@@ -22,7 +22,7 @@ func (w *world) acknowledged(b *clientBatch) {
 		w.sum.withoutOffset++
 	}
 	if w.ledger != nil {
-		w.keysAcknowledged(b)
+		w.idsAcknowledged(b)
 		return
 	}
 	if b.offset < 0 {
@@ -75,7 +75,7 @@ func (w *world) verify() {
 			w.book.verify()
 		}
 	case w.ledger != nil:
-		w.verifyKeys()
+		w.verifyIDs()
 	default:
 		w.verifyRecords()
 	}

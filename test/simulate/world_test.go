@@ -98,14 +98,14 @@ func simulate(t *testing.T, p plan, o options) (w *world) {
 	switch {
 	case w.hasStreams():
 		w.book = newBook(w)
-	case p.keys.place != noKeys:
+	case p.ids.place != noRule:
 		w.ledger = make(ledger)
 	}
-	if p.keys.place == inStore && w.dedup && !w.direct {
+	if p.ids.place == inStore && w.dedup && !w.direct {
 		w.store = newStore(t, w)
 		defer w.store.close()
 	}
-	if w.store != nil || p.keys.payments.letters {
+	if w.store != nil || p.ids.payments.letters {
 		defer emptyPools()
 	}
 	defer func() {
@@ -142,7 +142,7 @@ func (w *world) run() {
 			of: &w.log, index: int32(i), leader: int32(i % w.plan.brokers), producers: make(map[int64]*producer),
 		})
 	}
-	for i := range max(1, w.plan.keys.sites) {
+	for i := range max(1, w.plan.ids.sites) {
 		s := &site{number: i}
 		w.sites = append(w.sites, s)
 		if i > 0 { // the order of timers that expire at the same moment is not determined
@@ -173,7 +173,7 @@ func (w *world) run() {
 			}
 		}
 		earliest, spread := time.Millisecond, 50*time.Millisecond
-		if w.plan.keys.race {
+		if w.plan.ids.race {
 			earliest, spread = 20*time.Millisecond, 3*time.Millisecond // the proxies are ready by then
 		}
 		c.pumpLater(plan.begins + earliest + time.Duration(w.hash("start", c.name)%uint64(spread)))

@@ -19,7 +19,7 @@ func listOf(t *testing.T, o Options, e *audit.Entry) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := scan.Duplicate{Kind: scan.DuplicateByKey, Place: audit.Place{Offset: 7}, First: audit.Place{Offset: -1}, FirstTime: -1}
+	d := scan.Duplicate{Kind: scan.DuplicateByID, Place: audit.Place{Offset: 7}, First: audit.Place{Offset: -1}, FirstTime: -1}
 	if err := w.Write(t.Context(), &d, e); err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func listOf(t *testing.T, o Options, e *audit.Entry) string {
 func TestWhatIsNotKnownIsNull(t *testing.T) {
 	const want = `{"topic":"orders","by":"id","id":null,"record_key":null,"time":null,"partition":0,"offset":7,` +
 		`"first_time":null,"first_partition":0,"first_offset":null}` + "\n"
-	if got := listOf(t, Options{KeyHeader: "id"}, nil); got != want {
+	if got := listOf(t, Options{IDHeader: "id"}, nil); got != want {
 		t.Errorf("a record that is gone is written as %s", got)
 	}
 }
@@ -63,7 +63,7 @@ func TestCellsStayText(t *testing.T) {
 	} {
 		text, want := []byte(c[0]), c[1]
 		e := &audit.Entry{Key: text, Value: text, Headers: []audit.Header{{Key: "id", Value: text}}}
-		list := listOf(t, Options{CSV: true, Content: true, KeyHeader: "id"}, e)
+		list := listOf(t, Options{CSV: true, Content: true, IDHeader: "id"}, e)
 		rows, err := csv.NewReader(strings.NewReader(list)).ReadAll()
 		if err != nil || len(rows) != 2 {
 			t.Fatalf("%v: %q", err, rows)

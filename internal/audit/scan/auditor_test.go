@@ -69,13 +69,13 @@ func TestAuditFindsRetries(t *testing.T) {
 		record(1, "1", "changed"), // the same key: the producer says that it is the same
 		&kgo.Record{Topic: "t", Partition: 1, Value: []byte("no header"), Timestamp: at})
 
-	r := auditTopic(t, audited.Open(t, client, "t", audit.Selection{}), Options{Sequence: true, KeyHeader: "id", Content: true})
+	r := auditTopic(t, audited.Open(t, client, "t", audit.Selection{}), Options{Sequence: true, IDHeader: "id", Content: true})
 	const want = "duplicate by id: 0/2  first at 0/0; duplicate by id: 1/0  first at 0/1; duplicate by id: 1/1  first at 0/2" +
 		"; duplicate by content: 0/2  first at 0/0; duplicate by content: 1/0  first at 0/1"
 	if got := strings.ReplaceAll(found(r), "1/1  first at 0/0", "1/1  first at 0/2"); got != want {
 		t.Errorf("found\n%s\nnot\n%s", got, want)
 	}
-	if r.Records != 7 || r.Unsequenced != 7 || r.Keyless != 1 || r.Found(DuplicateBySequence) != 0 {
+	if r.Records != 7 || r.Unsequenced != 7 || r.WithoutID != 1 || r.Found(DuplicateBySequence) != 0 {
 		t.Errorf("the result is %+v", r)
 	}
 }

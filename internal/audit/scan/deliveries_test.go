@@ -30,7 +30,7 @@ func TestNewDeliveriesAndTombstonesAreNoDuplicates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := auditTopic(t, topic, Options{KeyHeader: "id", Deliveries: "try"}); r.Found(DuplicateByKey) != 2 {
+	if r := auditTopic(t, topic, Options{IDHeader: "id", Deliveries: "try"}); r.Found(DuplicateByID) != 2 {
 		t.Errorf("found %s", found(r))
 	}
 }

@@ -87,7 +87,7 @@ func TestContentAgreesWithDumbTwin(t *testing.T) {
 
 func TestKeyHeader(t *testing.T) {
 	key := func(e *audit.Entry, name string) (digest, bool) {
-		all, err := newIDCheck(&audit.Topic{}, &Options{KeyHeader: name}).read(t.Context(), &audit.Batch{Entries: []audit.Entry{*e}})
+		all, err := newIDCheck(&audit.Topic{}, &Options{IDHeader: name}).read(t.Context(), &audit.Batch{Entries: []audit.Entry{*e}})
 		if err != nil || len(all) == 0 {
 			return digest{}, false
 		}

@@ -14,7 +14,7 @@ type FindingKind string
 
 const (
 	DuplicateBySequence FindingKind = "duplicate_by_sequence" // the same sequence numbers were stored before
-	DuplicateByKey      FindingKind = "duplicate_by_key"      // the same id was stored before
+	DuplicateByID       FindingKind = "duplicate_by_key"      // the same id was stored before
 	DuplicateByContent  FindingKind = "duplicate_by_content"  // an equal record was stored before
 	Gap                 FindingKind = "gap"                   // sequence numbers that no batch has
 	OrderBreak          FindingKind = "order_break"           // a batch that was stored after a later one of its producer
@@ -22,14 +22,14 @@ const (
 
 // String returns the kind as a person reads it. The JSON form keeps the released name.
 func (k FindingKind) String() string {
-	if k == DuplicateByKey {
+	if k == DuplicateByID {
 		return "duplicate by id"
 	}
 	return strings.ReplaceAll(string(k), "_", " ")
 }
 
 // FindingKinds lists all kinds, in the order of a result.
-var FindingKinds = []FindingKind{DuplicateBySequence, DuplicateByKey, DuplicateByContent, Gap, OrderBreak}
+var FindingKinds = []FindingKind{DuplicateBySequence, DuplicateByID, DuplicateByContent, Gap, OrderBreak}
 
 // Finding is one thing that an auditor found.
 type Finding struct {

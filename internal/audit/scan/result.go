@@ -24,7 +24,7 @@ type Result struct {
 	Unsequenced int64 `json:"unsequenced"` // records without a sequence number
 	Aborted     int64 `json:"aborted"`     // records of aborted transactions; not checked by id or content
 	Open        int64 `json:"open"`        // records of open transactions; not checked by id or content
-	Keyless     int64 `json:"keyless"`     // records without an id, if that was checked
+	WithoutID   int64 `json:"keyless"`     // records without an id, if that was checked
 	Moved       int64 `json:"removed"`     // offsets that retention removed during the audit
 
 	Counts   map[FindingKind]*Count `json:"found"` // by kind; only kinds that were checked
@@ -75,9 +75,9 @@ func (r *Result) note(o Options) {
 	note(o.Sequence && truncated > 0, "partitions that are not read from offset 0: %d; earlier records are unknown", truncated)
 	note(r.Aborted > 0 && (o.Content || o.checksIDs()), "records of aborted transactions: %d; they were not checked by id or content, because applications write them again on purpose", r.Aborted)
 	note(r.Open > 0 && (o.Content || o.checksIDs()), "records of open transactions: %d; they were not checked by id or content", r.Open)
-	note(o.KeyHeader != "" && r.Keyless > 0, "records without the header %q: %d", o.KeyHeader, r.Keyless)
+	note(o.IDHeader != "" && r.WithoutID > 0, "records without the header %q: %d", o.IDHeader, r.WithoutID)
 	if r.Rule != nil {
-		r.Rule.notes(note, &o, r.Found(DuplicateByKey))
+		r.Rule.notes(note, &o, r.Found(DuplicateByID))
 	}
 	note(r.Found(DuplicateByContent) > 0, "equal content is no proof: a sensor may send the same reading twice; --by sequence ignores it")
 	note(r.Moved > 0, "offsets that retention removed before they were read: %d", r.Moved)
@@ -95,7 +95,7 @@ func (r *Result) String() string {
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintf(w, "\tfound\trecords\t\n")
 	for _, k := range FindingKinds {
-		if k == DuplicateByKey && r.FoundNoID() {
+		if k == DuplicateByID && r.FoundNoID() {
 			fmt.Fprintf(w, "%s\t?\t?\t\n", k)
 		} else if c := r.Counts[k]; c != nil {
 			fmt.Fprintf(w, "%s\t%d\t%d\t\n", k, c.Found, c.Records)

@@ -157,9 +157,9 @@ func (j *judge) doubts(t *trial) []Remark {
 	switch {
 	case t.withContent:
 		doubt(true, "shared", "some messages share their %s with another; +content keeps them apart, but also stores a repeat that differs", id)
-	case t.marks != nil:
+	case t.signs != nil:
 		doubt(true, "marks", "messages with one %s differ in %s, as if sent again on purpose; keep such a counter in the id, %s: "+
-			"with a sender's or a mesh's count of its own attempts, duplicates are stored", id, fields.Some(partsOf(t.marks)), notice.OnlyIfKept)
+			"with a sender's or a mesh's count of its own attempts, duplicates are stored", id, fields.Some(partsOf(t.signs)), notice.OnlyIfKept)
 	case t.second != nil:
 		doubt(true, "meaning", "if two messages can have the same %s and the same %s, the second is lost", id, fields.Short(t.second.Part))
 	default:

@@ -60,8 +60,8 @@ func (f *field) mayCountAttempts() bool {
 	return f.role == roleCounter && match.LooksLikeCounter(f.Part)
 }
 
-// mayBeMark reports whether a field may count how often a framework has sent a message again on purpose.
-func (f *field) mayBeMark() bool {
+// mayBeSign reports whether a field may count how often a framework has sent a message again on purpose.
+func (f *field) mayBeSign() bool {
 	countsFromStart := f.shape == fields.Integer && f.Min <= 1 && f.Max <= maxKinds && f.distinct > 1
 	return countsFromStart && (f.isInEnvelope() || f.mayCountAttempts()) && !f.mayBeOfAttempt()
 }

@@ -95,7 +95,7 @@ func (j *judge) stableBeside(aside []*field) []*trial {
 			again.conflicting = append(again.conflicting, t)
 		}
 		if isRenewed(t) {
-			t = again.withMarks(t)
+			t = again.withSigns(t)
 		}
 		if again.mayBeStable(t) {
 			again.fit = append(again.fit, t)

@@ -81,7 +81,7 @@ func TestAnAttemptChangesMoreThanOneUUID(t *testing.T) {
 }
 
 // As in Celery, each task has a new tag and names its process. A worker sends some again on purpose, and counts that.
-func TestTasksWithRepeatsAndMarks(t *testing.T) {
+func TestTasksWithRepeatsAndSigns(t *testing.T) {
 	g, b := newGenerator(), newBroker(t, "delete")
 	processes := []string{g.uuid(), g.uuid(), g.uuid()}
 	send := func(n, process, retries, nesting int) {

@@ -185,7 +185,7 @@ func (b *broker) checkRule(s *Suggestion, topic *audit.Topic, o Options) {
 		b.must(auditor.Add(b.Context(), batch))
 	}
 	r, err := auditor.Result()
-	if b.must(err); r.Rule.LeftOut != int64(s.Duplicates) || r.Records-r.Keyless-r.Aborted-r.Open != int64(s.WithID) {
+	if b.must(err); r.Rule.LeftOut != int64(s.Duplicates) || r.Records-r.WithoutID-r.Aborted-r.Open != int64(s.WithID) {
 		b.Errorf("the proxy's code counts otherwise:\n%v", r)
 	}
 }

@@ -198,13 +198,13 @@ func (j *judge) tryWithContent() {
 
 // better compares two trials, so that the better one sorts first.
 func (j *judge) better(a, b *trial) int {
-	marks := func(t *trial) []int {
+	signs := func(t *trial) []int {
 		return []int{
 			number(j.coversAll(t)), number(t.repeats > 0), int(t.id.rank()), number(t.second == nil),
 			t.covered, t.repeats, number(t.id.shape == fields.Random),
 		}
 	}
-	return slices.Compare(marks(b), marks(a))
+	return slices.Compare(signs(b), signs(a))
 }
 
 func number(b bool) int {
@@ -221,7 +221,7 @@ func (t *trial) parts() []string {
 	case t.withContent:
 		return []string{t.id.Part, "content"}
 	}
-	return append([]string{t.id.Part}, partsOf(t.marks)...)
+	return append([]string{t.id.Part}, partsOf(t.signs)...)
 }
 
 func partsOf(all []*field) (parts []string) {

@@ -11,7 +11,7 @@ import (
 // trial is what an identity does with the sample.
 type trial struct {
 	id, second  *field   // second is nil unless it is a pair
-	marks       []*field // further parts, which count how often a message was sent again on purpose
+	signs       []*field // further parts, which count how often a message was sent again on purpose
 	withContent bool     // the identity ends with +content
 
 	covered   int     // records that have the id
@@ -37,15 +37,15 @@ type sampleID struct {
 
 func (t *trial) idOf(r row) (k sampleID, ok bool) {
 	k.id, ok = r.Get(t.id.Column)
-	if t.second == nil && len(t.marks) == 0 && !t.withContent && t.id.IsUnset(k.id) {
+	if t.second == nil && len(t.signs) == 0 && !t.withContent && t.id.IsUnset(k.id) {
 		return k, false
 	}
 	if ok && t.second != nil {
 		k.second, ok = r.Get(t.second.Column)
 	}
 	k.scope = r.Scope
-	for _, mark := range t.marks {
-		cell, has := r.Get(mark.Column)
+	for _, sign := range t.signs {
+		cell, has := r.Get(sign.Column)
 		k.more = (k.more + uint64(cell)) * 0x9e3779b97f4a7c15
 		ok = ok && has
 	}

@@ -272,7 +272,7 @@ func readPairs(cert, key string, p Passwords, variable string, log *zap.Logger) 
 	}
 	pairs, err := matching(chains, keys)
 	if err == nil && certFile.locked > 0 {
-		notice.KeysNotOpened.Log(log,
+		notice.IDsNotOpened.Log(log,
 			zap.String("file", cert), zap.Int("keys", certFile.locked))
 	}
 	return pairs, err

@@ -42,7 +42,7 @@ func OutlineOf(ctx context.Context, reader *identity.Reader, r *identity.Record)
 	add := func(part string, value []byte, n noise, typ valueType) {
 		o.pieces = append(o.pieces, piece{unique.Make(part), digest(value), int32(len(value)), n, typ, false})
 	}
-	for _, h := range r.Headers { // not from the candidates, since an empty header can be a mark
+	for _, h := range r.Headers { // not from the candidates, since an empty header can be a sign
 		add("header:"+printable.Text(string(h.Name)), h.Value, noiseOfHeader(h, r.Timestamp), typeText)
 	}
 	parts, omitted, err := reader.List(ctx, r, outlineLimits)
@@ -88,14 +88,14 @@ func (o Outline) byPart() map[string]piece {
 	return all
 }
 
-// Marks returns the parts in which a repeat differs from its original, beyond times, traces and random ids. They are sorted,
-// and have no content. Marks never returns nil.
-func (c *Census) Marks(original, repeat Outline) []string {
-	marks, isValueExplained := []string{}, false
-	note := func(part string, isMark bool) {
+// Signs returns the parts in which a repeat differs from its original, beyond times, traces and random ids. They are sorted,
+// and have no content. Signs never returns nil.
+func (c *Census) Signs(original, repeat Outline) []string {
+	signs, isValueExplained := []string{}, false
+	note := func(part string, isSign bool) {
 		isValueExplained = isValueExplained || isField(part)
-		if isMark {
-			marks = append(marks, nameOf(part, c.isCommon))
+		if isSign {
+			signs = append(signs, nameOf(part, c.isCommon))
 		}
 	}
 	before, after := original.byPart(), repeat.byPart()
@@ -103,20 +103,20 @@ func (c *Census) Marks(original, repeat Outline) []string {
 		is, isInBoth := after[part]
 		switch {
 		case !isInBoth:
-			note(part, was.marksAlone())
+			note(part, was.isSignAlone())
 		case was.digest != is.digest:
 			note(part, !was.isRenewedAs(is))
 		}
 		delete(after, part)
 	}
 	for part, is := range after {
-		note(part, is.marksAlone())
+		note(part, is.isSignAlone())
 	}
 	if original.value != repeat.value && !isValueExplained && (original.hasRest || repeat.hasRest) {
-		marks = append(marks, Content)
+		signs = append(signs, Content)
 	}
-	slices.Sort(marks)
-	return slices.Compact(marks)
+	slices.Sort(signs)
+	return slices.Compact(signs)
 }
 
 // isRenewedAs reports whether two values differ as those of any two attempts may.
@@ -127,9 +127,9 @@ func (p piece) isRenewedAs(other piece) bool {
 	return (p.noise == aRandomID || other.noise == aRandomID) && p.size == other.size // some don't look random, by chance
 }
 
-// marksAlone reports whether a piece counts if only one of two records has it. A time such as refunded_at does. But a
+// isSignAlone reports whether a piece counts if only one of two records has it. A time such as refunded_at does. But a
 // proxy may add a header to only one attempt, and Protobuf leaves out nanoseconds that are 0.
-func (p piece) marksAlone() bool {
+func (p piece) isSignAlone() bool {
 	switch part := p.part.Value(); {
 	case p.noise == noNoise:
 		return true

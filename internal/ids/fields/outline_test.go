@@ -28,7 +28,7 @@ func outlineOf(t *testing.T, text string) Outline {
 	return o
 }
 
-func TestMarks(t *testing.T) {
+func TestSigns(t *testing.T) {
 	var census Census
 	for n := range 10 {
 		for range 10 { // the copies of one message don't make its keys common
@@ -64,7 +64,7 @@ func TestMarks(t *testing.T) {
 		{`<a>1</a>`, `<a>2</a>`, "content"},
 		{`{} | x-group=a`, `{} | x-group=b | manual=`, "header:manual header:x-group"},
 	} {
-		if got := strings.Join(census.Marks(outlineOf(t, c[0]), outlineOf(t, c[1])), " "); got != c[2] {
+		if got := strings.Join(census.Signs(outlineOf(t, c[0]), outlineOf(t, c[1])), " "); got != c[2] {
 			t.Errorf("%.80s after %.80s: got %q, want %q", c[1], c[0], got, c[2])
 		}
 	}

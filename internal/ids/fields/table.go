@@ -216,9 +216,9 @@ func (t *Table) scopeOf(r *identity.Record) uint64 {
 	if r.Value == nil {
 		fields = append(fields, append([]byte{}, r.Key...))
 	}
-	marks := slices.DeleteFunc(slices.Clone(r.Headers), func(h identity.Header) bool { return !t.Deliveries.Has(string(h.Name)) })
-	slices.SortStableFunc(marks, func(a, b identity.Header) int { return bytes.Compare(a.Name, b.Name) })
-	for _, h := range marks {
+	signs := slices.DeleteFunc(slices.Clone(r.Headers), func(h identity.Header) bool { return !t.Deliveries.Has(string(h.Name)) })
+	slices.SortStableFunc(signs, func(a, b identity.Header) int { return bytes.Compare(a.Name, b.Name) })
+	for _, h := range signs {
 		fields = append(fields, h.Name, append([]byte{}, h.Value...))
 	}
 	return digest(fields...)

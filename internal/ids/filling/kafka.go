@@ -12,6 +12,7 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
@@ -45,7 +46,7 @@ func metadata(ctx context.Context, log *kafkalog.Reader, topics ...kmsg.Metadata
 }
 
 // topics returns the ids of those of some topics that exist. Without names, it returns all.
-func (k asker) topics(ctx context.Context, names ...string) (all map[string][16]byte, err error) {
+func (k asker) topics(ctx context.Context, names ...string) (all map[string]kafkaid.TopicID, err error) {
 	err = k.atAny(ctx, "", func(log *kafkalog.Reader) (err error) {
 		all, err = topicsAt(ctx, log, names)
 		return err
@@ -54,7 +55,7 @@ func (k asker) topics(ctx context.Context, names ...string) (all map[string][16]
 }
 
 // topicsAt is topics for one broker.
-func topicsAt(ctx context.Context, log *kafkalog.Reader, names []string) (map[string][16]byte, error) {
+func topicsAt(ctx context.Context, log *kafkalog.Reader, names []string) (map[string]kafkaid.TopicID, error) {
 	var asked []kmsg.MetadataRequestTopic
 	for _, name := range names {
 		asked = append(asked, kmsg.MetadataRequestTopic{Topic: &name})
@@ -63,7 +64,7 @@ func topicsAt(ctx context.Context, log *kafkalog.Reader, names []string) (map[st
 	if err != nil {
 		return nil, err
 	}
-	all := make(map[string][16]byte)
+	all := make(map[string]kafkaid.TopicID)
 	for _, t := range resp.Topics {
 		if t.ErrorCode == wire.None && t.Topic != nil && !t.IsInternal {
 			all[*t.Topic] = t.TopicID
@@ -73,7 +74,7 @@ func topicsAt(ctx context.Context, log *kafkalog.Reader, names []string) (map[st
 }
 
 // Gone returns those of some topics that the brokers don't know by these ids.
-func (k *Kafka) Gone(ctx context.Context, ids map[string][16]byte) []string {
+func (k *Kafka) Gone(ctx context.Context, ids map[string]kafkaid.TopicID) []string {
 	if len(ids) == 0 {
 		return nil
 	}
@@ -83,7 +84,7 @@ func (k *Kafka) Gone(ctx context.Context, ids map[string][16]byte) []string {
 		if err != nil {
 			return err
 		}
-		maps.DeleteFunc(missing, func(name string, id [16]byte) bool { return all[name] == id })
+		maps.DeleteFunc(missing, func(name string, id kafkaid.TopicID) bool { return all[name] == id })
 		if len(missing) > 0 {
 			return errGone
 		}

@@ -19,7 +19,7 @@ func (r *round) compareKinds(ctx context.Context, c *refill.Chunk) {
 	for i := range c.IDs {
 		if id := &c.IDs[i]; id.Likeness == refill.Equal {
 			equal = append(equal, id)
-			both = append(both, originals.Original{Fingerprint: id.Key[0], Place: id.Place}, originals.Original{Fingerprint: id.Key[0], Place: *id.Earlier})
+			both = append(both, originals.Original{Fingerprint: id.Digest[0], Place: id.Place}, originals.Original{Fingerprint: id.Digest[0], Place: *id.Earlier})
 		}
 	}
 	if len(equal) == 0 {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
@@ -28,7 +29,7 @@ type Sample struct {
 }
 
 // IDOf returns the id of a topic. It is zero if there is no such topic.
-func (k *Kafka) IDOf(ctx context.Context, name string) ([16]byte, error) {
+func (k *Kafka) IDOf(ctx context.Context, name string) (kafkaid.TopicID, error) {
 	all, err := k.once().topics(ctx, name)
 	return all[name], err
 }

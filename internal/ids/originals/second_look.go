@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 )
@@ -31,8 +31,8 @@ func (l Likeness) Conflicts(digestDiffers bool) bool {
 
 // Pair is a skipped record with its original.
 type Pair struct {
-	Index    int        // in its batch
-	Original keys.Place // for RepeatOfCopy, the look changes it to that copy
+	Index    int       // in its batch
+	Original ids.Place // for RepeatOfCopy, the look changes it to that copy
 	// Earlier is the index of the original, if that is in the same batch. Otherwise it is NotInBatch.
 	Earlier int
 
@@ -50,11 +50,11 @@ const NotInBatch = -1
 type SecondLook struct {
 	ID      *records.Identity
 	Batch   []byte
-	Records []keys.Record // of Batch, under ID
+	Records []ids.Record // of Batch, under ID
 	// Find is Finder.FindMeanings, with the caller's way to wait. It must fail if some originals are late.
 	Find func(identity.Comparer, []Original) error
 	// Copies returns the places of all known records with an id. A conflict that was put back is one. It may be nil.
-	Copies func(keys.Key) []keys.Place
+	Copies func(ids.ID) []ids.Place
 	// SeeksKind also looks at equal records without a kind header, to set Pair.LacksKind.
 	SeeksKind bool
 }
@@ -93,7 +93,7 @@ func (l *SecondLook) tryCopies(ctx context.Context, comparer identity.Comparer, 
 		if l.Copies == nil || !p.Likeness.Conflicts(r.Differs(p.Original)) {
 			continue
 		}
-		for _, at := range l.Copies(r.Key) {
+		for _, at := range l.Copies(r.ID) {
 			if at.Partition != p.Original.Partition || at.Offset != p.Original.Offset {
 				tries = append(tries, &Pair{Index: p.Index, Original: at, Earlier: NotInBatch, own: p.own})
 				of = append(of, p)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // Bytes for each id in a shared store. `go run ./test/fill` measures them.
@@ -25,7 +25,7 @@ const MaxBytes = 64 << 30
 // Parts returns the part of each rule's window, from 0 to 1, that fits into the given bytes. wanted
 // has the number of ids in each whole window. The rule with the most ids forgets first.
 func Parts(wanted []float64, bytes int64) []float64 {
-	room, maxPerRule := float64(bytes/keys.KeyBytes), math.Inf(1)
+	room, maxPerRule := float64(bytes/ids.IDBytes), math.Inf(1)
 	for i, n := range slices.Sorted(slices.Values(wanted)) {
 		if share := room / float64(len(wanted)-i); n > share {
 			maxPerRule = share
@@ -47,7 +47,7 @@ func Parts(wanted []float64, bytes int64) []float64 {
 // observe.
 func Advice(wanted float64, observed bool) string {
 	const reserve = 1.1
-	mib := math.Ceil(reserve * wanted * keys.KeyBytes / (1 << 20))
+	mib := math.Ceil(reserve * wanted * ids.IDBytes / (1 << 20))
 	advice := fmt.Sprintf("set IDEMPOTENCY_BYTES=%.0fMiB and give Oncegate that much more memory, or shorten the window", mib)
 	if mib*(1<<20) > MaxBytes {
 		advice = "shorten the window, since no IDEMPOTENCY_BYTES is large enough"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // Parts must agree with what the real memory keeps.
@@ -15,24 +15,24 @@ func TestPartsAreThoseOfTheMemory(t *testing.T) {
 	t.Parallel()
 	const room, window = 3000, 1000
 	for _, rates := range [][]int{{1}, {12}, {1, 1}, {1, 10}, {10, 5, 0}, {20, 1, 4}} {
-		m := keys.NewMemory(room, 0)
-		terms, wanted := make([]keys.Terms, len(rates)), make([]float64, len(rates))
+		m := ids.NewMemory(room, 0)
+		terms, wanted := make([]ids.Terms, len(rates)), make([]float64, len(rates))
 		for i, rate := range rates {
-			terms[i], wanted[i] = keys.Terms{ID: uint64(i), Window: keys.ForEver}, float64(rate*window)
+			terms[i], wanted[i] = ids.Terms{ID: uint64(i), Window: ids.ForEver}, float64(rate*window)
 		}
 		m.SetRules(terms, func(topic string) int { return len(topic) - 1 }, 0)
 		for i := range rates {
-			m.Meet([16]byte{byte(i + 1)}, strings.Repeat("t", i+1), keys.ForEver)
+			m.Meet([16]byte{byte(i + 1)}, strings.Repeat("t", i+1), ids.ForEver)
 		}
 		for n, now := uint64(0), int64(0); now < window; now++ {
 			for i, rate := range rates {
 				for range rate {
 					n++
-					m.Add([16]byte{byte(i + 1)}, keys.Key{n * 0x9e3779b97f4a7c15, n}, keys.Place{})
+					m.Add([16]byte{byte(i + 1)}, ids.ID{n * 0x9e3779b97f4a7c15, n}, ids.Place{})
 				}
 			}
 		}
-		for i, part := range Parts(wanted, room*keys.KeyBytes) {
+		for i, part := range Parts(wanted, room*ids.IDBytes) {
 			if kept := m.Shares()[i].Len(); math.Abs(part*wanted[i]-float64(kept)) > 2 {
 				t.Errorf("rates %v: rule %d keeps %d keys, not %.0f", rates, i, kept, part*wanted[i])
 			}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
@@ -15,7 +16,7 @@ const mergedFetchBytes = 8 * fetchBytes
 // partition is a partition as a request names it.
 type partition struct {
 	topic   string
-	topicID [16]byte
+	topicID kafkaid.TopicID
 	index   int32
 }
 

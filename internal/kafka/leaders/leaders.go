@@ -7,7 +7,11 @@
 // The package is a pure core. upstream.Cluster asks the brokers.
 package leaders
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
+)
 
 // Leader is the leader of a partition.
 type Leader struct {
@@ -18,8 +22,8 @@ type Leader struct {
 
 // Topic is a topic with its leaders. Nobody changes them in place.
 type Topic struct {
-	ID      [16]byte // zero before Kafka 2.8
-	Leaders []Leader // by partition; empty if the broker does not describe the topic
+	ID      kafkaid.TopicID // zero before Kafka 2.8
+	Leaders []Leader        // by partition; empty if the broker does not describe the topic
 }
 
 // AddrOf returns the address of a partition's leader, or "".
@@ -51,13 +55,13 @@ func (t Topic) after(earlier Topic) Topic {
 // Question asks for the leaders of a topic.
 type Question struct {
 	Topic string
-	ID    [16]byte // which topic is meant, if brokers know several by that name; zero for any
+	ID    kafkaid.TopicID // which topic is meant, if brokers know several by that name; zero for any
 	// NeedsWitness says that one broker's word is not enough: a leader has failed, or much depends on the answer.
 	NeedsWitness bool
 }
 
 func (q Question) isAnsweredBy(a Answer) bool {
-	return len(a.Leaders) > 0 && (q.ID == [16]byte{} || q.ID == a.ID)
+	return len(a.Leaders) > 0 && (q.ID == kafkaid.NoTopicID || q.ID == a.ID)
 }
 
 // Answer is what one broker says.

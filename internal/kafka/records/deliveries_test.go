@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // with returns headers, given as name=value and separated by spaces.
@@ -22,10 +22,10 @@ func with(pairs string) (all []kmsg.Header) {
 	return all
 }
 
-// keyOf returns the key of one record.
-func keyOf(t *testing.T, id Identity, key, value []byte, headers string) keys.Record {
+// idOf returns the key of one record.
+func idOf(t *testing.T, id Identity, key, value []byte, headers string) ids.Record {
 	t.Helper()
-	all, _ := decode(t, encode(t, kgo.CodecNone, 0, kmsgRecord(0, 0, key, value, with(headers)...))).Keys(&id)
+	all, _ := decode(t, encode(t, kgo.CodecNone, 0, kmsgRecord(0, 0, key, value, with(headers)...))).IDs(&id)
 	return all[0]
 }
 
@@ -41,9 +41,9 @@ func TestKeysAreThoseOfEarlierReleases(t *testing.T) {
 	} {
 		id := everyRule[i]
 		id.Scope = "0123456789abcdef"
-		a := keyOf(t, id, []byte("k"), []byte("v"), "id=1 traceparent=a x-original-url=b")
-		b := keyOf(t, id, []byte("k"), []byte{}, "id=1")
-		got := fmt.Sprintf("[{%x %x %x} {%x %x %x}]", a.Key, a.Fingerprint, a.Sum, b.Key, b.Fingerprint, b.Sum)
+		a := idOf(t, id, []byte("k"), []byte("v"), "id=1 traceparent=a x-original-url=b")
+		b := idOf(t, id, []byte("k"), []byte{}, "id=1")
+		got := fmt.Sprintf("[{%x %x %x} {%x %x %x}]", a.ID, a.Fingerprint, a.Sum, b.ID, b.Fingerprint, b.Sum)
 		if got != want {
 			t.Errorf("%+v: %s", id, got)
 		}
@@ -66,13 +66,13 @@ func TestEachDeliveryHasAKeyOfItsOwn(t *testing.T) {
 			{"oncegate-again", "oncegate-again="}, {"oncegate-again=1"},
 			{"dead-letter-a=bc"}, {"dead-letter-ab=c"},
 		} {
-			first := keyOf(t, id, []byte("k"), []byte("v"), "id=1 "+same[0])
-			if other, ok := seen[first.Fingerprint]; ok || first.Fingerprint != first.Key[0] {
+			first := idOf(t, id, []byte("k"), []byte("v"), "id=1 "+same[0])
+			if other, ok := seen[first.Fingerprint]; ok || first.Fingerprint != first.ID[0] {
 				t.Errorf("%+v: %q has the key of %q", id, same[0], other)
 			}
 			seen[first.Fingerprint] = same[0]
 			for _, headers := range same {
-				if keyOf(t, id, []byte("k"), []byte("v"), headers+" id=1") != first {
+				if idOf(t, id, []byte("k"), []byte("v"), headers+" id=1") != first {
 					t.Errorf("%+v: %q and %q have different keys", id, headers, same[0])
 				}
 			}
@@ -84,17 +84,17 @@ func TestATombstoneIsNoValue(t *testing.T) {
 	t.Parallel()
 	for _, id := range everyRule {
 		for _, headers := range []string{"id=1", "id=1 oncegate-again=1"} {
-			tombstone := keyOf(t, id, []byte("k"), nil, headers).Key
-			for name, other := range map[string]keys.Record{
-				"a value":                        keyOf(t, id, []byte("k"), []byte("v"), headers),
-				"an empty value":                 keyOf(t, id, []byte("k"), []byte{}, headers),
-				"another record key's tombstone": keyOf(t, id, []byte("l"), nil, headers),
+			tombstone := idOf(t, id, []byte("k"), nil, headers).ID
+			for name, other := range map[string]ids.Record{
+				"a value":                        idOf(t, id, []byte("k"), []byte("v"), headers),
+				"an empty value":                 idOf(t, id, []byte("k"), []byte{}, headers),
+				"another record key's tombstone": idOf(t, id, []byte("l"), nil, headers),
 			} {
-				if other.Key == tombstone {
+				if other.ID == tombstone {
 					t.Errorf("%+v: a tombstone has the key of %s", id, name)
 				}
 			}
-			if keyOf(t, id, []byte("k"), nil, headers+" traceparent=1").Key != tombstone {
+			if idOf(t, id, []byte("k"), nil, headers+" traceparent=1").ID != tombstone {
 				t.Errorf("%+v: the repeat of a tombstone has another key", id)
 			}
 		}

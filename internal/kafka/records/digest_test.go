@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // A digest is the first half of SHA-256, however much padding its input needs.
@@ -15,7 +15,7 @@ func TestDigestIsSHA256(t *testing.T) {
 	d := newDigester([]byte("topic"))
 	for what := []byte{}; len(what) < 4*sha256.BlockSize; what = append(what, byte(len(what)+1)) {
 		sum := sha256.Sum256(slices.Concat(d.scope[:], []byte{byte(ofContent)}, what))
-		if got := d.sum(ofContent, what); got != (keys.Key{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}) {
+		if got := d.sum(ofContent, what); got != (ids.ID{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}) {
 			t.Fatalf("%d bytes: %x, want %x", len(what), got, sum[:16])
 		}
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // Meanings returns what some records mean, by their indexes in the batch. With nil, it reads all. A record that can't be read has
-// no known meaning. Its errors are those of ReadKeys.
+// no known meaning. Its errors are those of ReadIDs.
 func (b *Batch) Meanings(ctx context.Context, id *Identity, c identity.Comparer, indexes []int) ([]identity.Meaning, error) {
 	src := source{id: id, scratch: newScratch(id)}
 	defer src.release()

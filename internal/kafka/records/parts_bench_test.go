@@ -10,8 +10,8 @@ import (
 	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
-// BenchmarkReadKeys reads the keys of 100 records with values of 1 KB.
-func BenchmarkReadKeys(b *testing.B) {
+// BenchmarkReadIDs reads the keys of 100 records with values of 1 KB.
+func BenchmarkReadIDs(b *testing.B) {
 	var all []kmsg.Record
 	for i := range 100 {
 		id := fmt.Sprintf("%036d", i)
@@ -25,7 +25,7 @@ func BenchmarkReadKeys(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
-				if got, err := batch.ReadKeys(b.Context(), &id); err != nil || got.Declared != len(all) {
+				if got, err := batch.ReadIDs(b.Context(), &id); err != nil || got.Declared != len(all) {
 					b.Fatal(got.Lacking, err)
 				}
 			}

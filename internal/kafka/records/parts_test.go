@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 )
 
@@ -30,7 +30,7 @@ func partsBatch(t *testing.T) *Batch {
 }
 
 // letters has one letter for each item. Equal letters are equal items, and a dash is zero.
-func letters[T comparable](all []keys.Record, of func(keys.Record) T) (text string) {
+func letters[T comparable](all []ids.Record, of func(ids.Record) T) (text string) {
 	var seen []T
 	for _, r := range all {
 		if of(r) == *new(T) {
@@ -47,7 +47,7 @@ func letters[T comparable](all []keys.Record, of func(keys.Record) T) (text stri
 
 func TestKeysByParts(t *testing.T) {
 	t.Parallel()
-	batch, owner := partsBatch(t), make(map[keys.Key]string)
+	batch, owner := partsBatch(t), make(map[ids.ID]string)
 	for _, c := range []struct{ parts, keys, sums, lacking string }{
 		{"header:a+header:b", "aaabccd-a", "aabaccd-e", "[{7 false header:b}]"},
 		{"header:b+header:a", "aaabccd-a", "aabaccd-e", "[{7 false header:b}]"},
@@ -56,7 +56,7 @@ func TestKeysByParts(t *testing.T) {
 		{"header:a+content", "aabcddefg", "---------", "[]"},
 		{"header:a+key", "aabcdde-f", "---------", "[{7 false key}]"},
 	} {
-		got, err := batch.ReadKeys(t.Context(), &Identity{By: ByParts, Parts: c.parts})
+		got, err := batch.ReadIDs(t.Context(), &Identity{By: ByParts, Parts: c.parts})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,15 +64,15 @@ func TestKeysByParts(t *testing.T) {
 		for _, l := range got.Lacking {
 			lacking = append(lacking, fmt.Sprintf("{%d %t %s}", l.Record, l.Tombstone, l.Part))
 		}
-		all, sums := letters(got.Records, func(r keys.Record) keys.Key { return r.Key }), letters(got.Records, func(r keys.Record) uint16 { return r.Sum })
+		all, sums := letters(got.Records, func(r ids.Record) ids.ID { return r.ID }), letters(got.Records, func(r ids.Record) uint16 { return r.Sum })
 		if all != c.keys || sums != c.sums || fmt.Sprint(lacking) != c.lacking || got.Declared != batch.Len()-len(lacking) {
 			t.Errorf("%s: keys %s, sums %s, %d with an id, without %v", c.parts, all, sums, got.Declared, lacking)
 		}
 		for _, r := range got.Records {
-			if other, known := owner[r.Key]; known && other != c.parts && r.Key != (keys.Key{}) {
+			if other, known := owner[r.ID]; known && other != c.parts && r.ID != (ids.ID{}) {
 				t.Errorf("%s and %s have the same key", c.parts, other)
 			}
-			owner[r.Key] = c.parts
+			owner[r.ID] = c.parts
 		}
 	}
 }
@@ -81,13 +81,13 @@ func TestKeysByParts(t *testing.T) {
 func TestPartsAreInTheScope(t *testing.T) {
 	t.Parallel()
 	batch := decode(t, encode(t, kgo.CodecNone, 0, kmsgRecord(0, 0, nil, []byte(`{"a":1,"b":1,"ab":1}`))))
-	var all []keys.Record
+	var all []ids.Record
 	for _, id := range []Identity{{Parts: "json:a"}, {Parts: "json:b"}, {Parts: "json:a", Scope: "b"}, {Parts: "json:ab"}, {Parts: `json:\x61`}} {
 		id.By = ByParts
-		got, _ := batch.Keys(&id)
+		got, _ := batch.IDs(&id)
 		all = append(all, got...)
 	}
-	if got := letters(all, func(r keys.Record) keys.Key { return r.Key }); got != "abcda" {
+	if got := letters(all, func(r ids.Record) ids.ID { return r.ID }); got != "abcda" {
 		t.Error(got)
 	}
 }
@@ -107,8 +107,8 @@ func TestKeysByPartsStayTheSame(t *testing.T) {
 		{"protobuf:1+protobuf:2.1", []byte("\x08\x07\x12\x04\x0a\x02hi"), 0x31fd2a0f3de738b1},
 	} {
 		batch := decode(t, encode(t, kgo.CodecNone, 0, kmsgRecord(0, 0, []byte("k"), c.value, kmsg.Header{Key: "h", Value: []byte("1")})))
-		if got, _ := batch.Keys(&Identity{By: ByParts, Parts: c.parts, Scope: "topic"}); got[0].Key[0] != c.want {
-			t.Errorf("%s: %#x", c.parts, got[0].Key[0])
+		if got, _ := batch.IDs(&Identity{By: ByParts, Parts: c.parts, Scope: "topic"}); got[0].ID[0] != c.want {
+			t.Errorf("%s: %#x", c.parts, got[0].ID[0])
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestKeysByPartsStayTheSame(t *testing.T) {
 func TestLackingUnderTheSimpleRules(t *testing.T) {
 	t.Parallel()
 	for id, want := range map[Identity]string{{By: ByHeader, Header: "b"}: "header:b is missing", {By: ByKey}: "key is null or empty"} {
-		got, err := partsBatch(t).ReadKeys(t.Context(), &id)
+		got, err := partsBatch(t).ReadIDs(t.Context(), &id)
 		if err != nil || len(got.Lacking) != 1 || got.Lacking[0].Record != 7 || got.Lacking[0].String() != want {
 			t.Errorf("%+v: %+v, %v", id, got.Lacking, err)
 		}
@@ -127,7 +127,7 @@ func TestLackingUnderTheSimpleRules(t *testing.T) {
 func TestKeysWithoutTheRegistry(t *testing.T) {
 	t.Parallel()
 	batch := decode(t, encode(t, kgo.CodecNone, 0, kmsgRecord(0, 0, nil, []byte("\x00\x00\x00\x00\x01\x02"))))
-	if got, err := batch.ReadKeys(t.Context(), &Identity{By: ByParts, Parts: "avro:id"}); !errors.Is(err, identity.ErrRegistry) {
+	if got, err := batch.ReadIDs(t.Context(), &Identity{By: ByParts, Parts: "avro:id"}); !errors.Is(err, identity.ErrRegistry) {
 		t.Error(got, err)
 	}
 }

@@ -25,7 +25,7 @@ type Batch struct {
 	room    *room  // where the decompressed records are counted; nil if nowhere
 	records []record
 	deltas  []int64 // the offset of each record in the batch; nil unless compaction has removed some
-	// noCounters is set once ReadKeys has found that Counters has nothing to report.
+	// noCounters is set once ReadIDs has found that Counters has nothing to report.
 	noCounters bool
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
@@ -74,7 +74,7 @@ func TestWaitingForASchemaHoldsNobodyUp(t *testing.T) {
 			return
 		}
 		defer b.Release()
-		got, err := b.ReadKeys(t.Context(), &Identity{By: ByParts, Parts: "avro:id", Registry: registry, Topic: topic})
+		got, err := b.ReadIDs(t.Context(), &Identity{By: ByParts, Parts: "avro:id", Registry: registry, Topic: topic})
 		if err != nil || got.Declared != 1 || len(got.Lacking) != 1 {
 			t.Errorf("%s, schema %d: %+v, %v", topic, schema, got, err)
 		}
@@ -96,7 +96,7 @@ func TestTooManyDeliveryHeaders(t *testing.T) {
 	for count, want := range map[int]int{maxHeaders: 1, maxHeaders + 1: 0} {
 		headers := append(slices.Repeat([]kmsg.Header{{Key: "oncegate-again"}}, count), kmsg.Header{Key: "id", Value: []byte("1")})
 		b := decode(t, encode(t, kgo.CodecNone, 0, kmsgRecord(0, 0, nil, []byte("x"), headers...)))
-		if _, declared := b.Keys(&Identity{By: ByHeader, Header: "id"}); declared != want {
+		if _, declared := b.IDs(&Identity{By: ByHeader, Header: "id"}); declared != want {
 			t.Errorf("with %d such headers, %d records have an id", count, declared)
 		}
 	}
@@ -107,7 +107,7 @@ func TestDigestOfALargeInput(t *testing.T) {
 	for _, size := range []int{maxCopied, maxCopied + 1} {
 		first, second := []byte("first"), bytes.Repeat([]byte("x"), size)
 		sum := sha256.Sum256(slices.Concat(d.scope[:], []byte{byte(ofSequence)}, first, second))
-		if d.sum(ofSequence, first, second) != (keys.Key{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}) {
+		if d.sum(ofSequence, first, second) != (ids.ID{binary.BigEndian.Uint64(sum[:]), binary.BigEndian.Uint64(sum[8:])}) {
 			t.Errorf("%d bytes get another digest", size)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 )
 
 // sort prepares Find. It returns an error if the request names a partition twice.
@@ -41,7 +43,7 @@ func (p *Produce) sort() error {
 
 // Find returns the index of a partition in Partitions, or −1. Up to version 12, the name
 // identifies the topic; from version 13, its id does.
-func (p *Produce) Find(topic []byte, id [16]byte, index int32) int {
+func (p *Produce) Find(topic []byte, id kafkaid.TopicID, index int32) int {
 	at, ok := slices.BinarySearchFunc(p.byTopic, topic, func(t int32, topic []byte) int { return p.topics[t].compare(topic, &id) })
 	if !ok {
 		return -1
@@ -54,7 +56,7 @@ func (p *Produce) Find(topic []byte, id [16]byte, index int32) int {
 	return int(p.byPartition[at])
 }
 
-func (t *produceTopic) compare(name []byte, id *[16]byte) int {
+func (t *produceTopic) compare(name []byte, id *kafkaid.TopicID) int {
 	if c := bytes.Compare(t.name, name); c != 0 {
 		return c
 	}

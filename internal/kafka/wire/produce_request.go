@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 )
 
 // The Produce versions that carry record batches (KIP-98). Version 9 is the first flexible
@@ -40,7 +42,7 @@ type Produce struct {
 
 type produceTopic struct {
 	name                     []byte
-	id                       [16]byte
+	id                       kafkaid.TopicID
 	start, partitionsAt, end int   // where the topic, and its array of partitions, begin; where the topic ends
 	first, n                 int   // the index of its first partition in Partitions, and their number
 	rank                     int32 // the same for entries that name the same topic
@@ -48,11 +50,11 @@ type produceTopic struct {
 
 // ProducePartition is one partition of a Produce request.
 type ProducePartition struct {
-	Topic      []byte   // its topic's name up to version 12, as a broker reads it
-	TopicID    [16]byte // its topic's id from version 13
-	TopicIndex int      // which topic of the request
-	Index      int32    // partition number
-	Start, End int      // where the records are; both are equal if there are none
+	Topic      []byte          // its topic's name up to version 12, as a broker reads it
+	TopicID    kafkaid.TopicID // its topic's id from version 13
+	TopicIndex int             // which topic of the request
+	Index      int32           // partition number
+	Start, End int             // where the records are; both are equal if there are none
 	Batch      BatchHeader
 	Problem    BatchProblem
 

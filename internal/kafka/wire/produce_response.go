@@ -1,6 +1,10 @@
 package wire
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
+)
 
 // ProduceResponse is a view of a Produce response. The zero value is ready for use. Peek
 // reuses the view's memory.
@@ -23,10 +27,10 @@ type produceResponseTopic struct {
 
 // ProduceResponsePartition is the broker's response for one partition.
 type ProduceResponsePartition struct {
-	Topic          []byte   // up to version 12
-	TopicID        [16]byte // from version 13
-	TopicIndex     int      // which topic of the response
-	Index          int32    // partition number
+	Topic          []byte          // up to version 12
+	TopicID        kafkaid.TopicID // from version 13
+	TopicIndex     int             // which topic of the response
+	Index          int32           // partition number
 	ErrorCode      int16
 	BaseOffset     int64
 	LogAppendTime  int64 // milliseconds, −1 on topics with CreateTime, and before version 2
@@ -85,7 +89,7 @@ func (p *ProduceResponse) reset() {
 func (p *ProduceResponse) peekTopic(r *reader, version int16) {
 	flexible := version >= produceFlexible
 	var name []byte
-	var id [16]byte
+	var id kafkaid.TopicID
 	if version >= produceTopicIDs {
 		copy(id[:], r.take(len(id)))
 	} else {

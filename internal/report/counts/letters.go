@@ -9,7 +9,7 @@ import (
 // Letters counts the messages for dead-letter topics.
 type Letters struct {
 	Written, Failed atomic.Uint64
-	Marked          Marked
+	Flagged         Flagged
 
 	mu       sync.Mutex
 	bySource map[LetterSource]uint64

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 )
 
 // RuleTopic is one of a rule's topics. The rule is named by its topics and its identity.
@@ -25,7 +26,7 @@ type Skip struct {
 // Sample is a batch, and those of its records that a rule has skipped.
 type Sample struct {
 	RuleTopic
-	TopicID    [16]byte
+	TopicID    kafkaid.TopicID
 	Identity   string              // of the rule, as it was then
 	Comparison identity.Comparison // likewise
 	IsObserved bool                // the records were stored all the same

@@ -48,7 +48,7 @@ var (
 		Ends:   QuietHour,
 		Help:   "A plain password has spaces, quotes or `#` around it, or is not UTF-8. The log's field `lines` says where. Remove those characters, or replace the password by a hash",
 	})
-	KeysNotOpened = aboutSettings.declare(Kind{
+	IDsNotOpened = aboutSettings.declare(Kind{
 		Text:  "a key store has keys that its password does not open, so they are not used; give all keys one password with keytool -keypasswd, or remove the others",
 		Level: Info,
 		Ends:  QuietHour,

@@ -62,7 +62,7 @@ func (e *examination) staysLost(ctx context.Context, p *pair) bool {
 	case <-time.After(secondLookAfter):
 	case <-ctx.Done():
 	}
-	e.study.Cluster.Leaders().MarkStale(e.Topic)
+	e.study.Cluster.Leaders().SetStale(e.Topic)
 	p.place = notAsked
 	e.readOnce(ctx, []*pair{p}) // new records may have reached its offset
 	return e.isLost(ctx, p)

@@ -15,8 +15,8 @@ type Repeats struct {
 	Compared int
 	Unread   int // their originals could not be read
 	// Of those that were compared, these differ from their originals in more than times, traces and random ids.
-	Marked      int
-	Marks       []string // the parts, sorted
+	WithSigns   int
+	Signs       []string // the parts, sorted
 	First, Last time.Time
 }
 
@@ -25,36 +25,36 @@ func (r Repeats) with(ctx context.Context, e *examination) Repeats {
 	if r.Compare != e.Comparison.Compare {
 		r = Repeats{Compare: e.Comparison.Compare}
 	}
-	r.Marks = slices.Clone(r.Marks) // the page may be reading them
+	r.Signs = slices.Clone(r.Signs) // the page may be reading them
 	for _, p := range e.pairs {
-		marks, isCompared := e.marksOf(ctx, p)
+		signs, isCompared := e.signsOf(ctx, p)
 		if !isCompared {
 			r.Unread++
 			continue
 		}
 		r.Compared++
-		if len(marks) > 0 {
-			r.addMarked(marks)
+		if len(signs) > 0 {
+			r.addWithSigns(signs)
 		}
 	}
 	return r
 }
 
-func (r *Repeats) addMarked(marks []string) {
-	r.Marked++
+func (r *Repeats) addWithSigns(signs []string) {
+	r.WithSigns++
 	r.Last = time.Now()
 	if r.First.IsZero() {
 		r.First = r.Last
 	}
-	for _, mark := range marks {
-		mark = fields.Short(mark)
-		if at, isKnown := slices.BinarySearch(r.Marks, mark); !isKnown && len(r.Marks) < maxParts {
-			r.Marks = slices.Insert(r.Marks, at, mark)
+	for _, sign := range signs {
+		sign = fields.Short(sign)
+		if at, isKnown := slices.BinarySearch(r.Signs, sign); !isKnown && len(r.Signs) < maxParts {
+			r.Signs = slices.Insert(r.Signs, at, sign)
 		}
 	}
 }
 
-func (e *examination) marksOf(ctx context.Context, p *pair) (marks []string, isCompared bool) {
+func (e *examination) signsOf(ctx context.Context, p *pair) (signs []string, isCompared bool) {
 	if p.original == nil {
 		return nil, false
 	}
@@ -68,5 +68,5 @@ func (e *examination) marksOf(ctx context.Context, p *pair) (marks []string, isC
 		return nil, false
 	}
 	repeat, err := fields.OutlineOf(ctx, &e.reader, p.skipped)
-	return e.census.Marks(original, repeat), err == nil
+	return e.census.Signs(original, repeat), err == nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/report/counts"
@@ -35,7 +36,7 @@ type Study struct {
 	Cluster  Cluster
 	Registry *identity.Registry // may be nil
 	Log      *zap.Logger
-	OnLoss   func(topic [16]byte) // may be nil
+	OnLoss   func(topic kafkaid.TopicID) // may be nil
 
 	client kafkalog.LeaderClient
 
@@ -84,7 +85,7 @@ func (s *Study) Sweep() { s.client.Sweep(time.Now()) }
 
 func (s *Study) run(ctx context.Context, samples *counts.Samples, add func(context.Context, *examination)) {
 	pace := newBudget()
-	censuses := recent.Map[[16]byte, *fields.Census]{Min: censusTopics}
+	censuses := recent.Map[kafkaid.TopicID, *fields.Census]{Min: censusTopics}
 	for pace.awaitSample(ctx) == nil { // waiting before the choice gets the newest sample
 		sample := samples.Next(ctx)
 		if sample == nil {
@@ -120,8 +121,8 @@ func (s *Study) addRepeats(ctx context.Context, e *examination) {
 	e.readOriginals(ctx)
 	before := s.repeats[e.RuleTopic] // no other goroutine writes
 	found := before.with(ctx, e)
-	if len(found.Marks) > 0 && !slices.Equal(found.Marks, before.Marks) {
-		notice.RepeatsDiffer.LogShown(s.Log, "", zap.String("topic", e.Topic), zap.String("detail", strings.Join(found.Marks, ", ")),
+	if len(found.Signs) > 0 && !slices.Equal(found.Signs, before.Signs) {
+		notice.RepeatsDiffer.LogShown(s.Log, "", zap.String("topic", e.Topic), zap.String("detail", strings.Join(found.Signs, ", ")),
 			zap.String("remedy", notice.RepeatsDiffer.Remedy))
 	}
 	s.mu.Lock()

@@ -9,7 +9,7 @@ import (
 
 // A letter of a letter has the added headers twice. Null and empty stay apart.
 func TestUnwrapUndoesWrap(t *testing.T) {
-	l := Letter{Topic: "orders", Partition: 3, Rule: "ord* json:id", FirstPartition: 1, FirstOffset: -1, MarkedConflict: true,
+	l := Letter{Topic: "orders", Partition: 3, Rule: "ord* json:id", FirstPartition: 1, FirstOffset: -1, IsFlagged: true,
 		Record: identity.Record{Key: []byte{}, Timestamp: -1, Headers: []identity.Header{{Name: []byte("null")}, {Name: []byte{}, Value: []byte{}}}}}
 	for range 2 {
 		wrapped := l.wrap()

@@ -21,7 +21,7 @@ type Letter struct {
 	// The message with the same id that is stored instead. Its offset is −1 if it is not known yet.
 	FirstPartition int32
 	FirstOffset    int64
-	MarkedConflict bool // the proxy knew that the stored message has other content
+	IsFlagged      bool // the proxy knew that the stored message has other content
 }
 
 // addedHeaders are the headers that follow a message's own, in this order. They include the
@@ -55,14 +55,14 @@ func (l *Letter) wrapWith(names *[len(addedHeaders)]string) identity.Record {
 		l.Rule,
 		strconv.Itoa(int(l.FirstPartition)),
 		strconv.FormatInt(l.FirstOffset, 10),
-		strconv.FormatBool(l.MarkedConflict),
+		strconv.FormatBool(l.IsFlagged),
 	}
 	r.Headers = appendHeaders(r.Headers, names[:], values[:])
 	return r
 }
 
-// isMarked returns Letter.MarkedConflict for a result of wrap.
-func isMarked(m Message) bool { return string(m.Headers[len(m.Headers)-1].Value) == "true" }
+// isFlagged returns Letter.IsFlagged for a result of wrap.
+func isFlagged(m Message) bool { return string(m.Headers[len(m.Headers)-1].Value) == "true" }
 
 func appendHeaders(all []identity.Header, names, values []string) []identity.Header {
 	for i, name := range names {
@@ -103,7 +103,7 @@ func unwrapWith(r identity.Record, names *[len(addedHeaders)]string) (l Letter, 
 		Rule:           text(3),
 		FirstPartition: int32(number(4, 32)),
 		FirstOffset:    number(5, 64),
-		MarkedConflict: text(6) == "true",
+		IsFlagged:      text(6) == "true",
 	}
 	return l, ok
 }

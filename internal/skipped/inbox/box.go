@@ -31,7 +31,7 @@ func Read(ctx context.Context, r *Rule, letters *audit.Topic) (*Box, error) {
 	}
 }
 
-// Of returns the standing of a letter, marked or not. time is its timestamp in the dead-letter topic. In a box without any
+// Of returns the standing of a letter, flagged or not. time is its timestamp in the dead-letter topic. In a box without any
 // conflict, all letters have the zero value.
 func (b *Box) Of(ctx context.Context, l *deadletter.Letter, at audit.Place, time int64) (ledger.Standing, error) {
 	if b.ledger.IsEmpty() {

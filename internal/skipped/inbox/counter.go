@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncegate/oncegate/internal/ids/fields"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
 
@@ -19,9 +20,9 @@ const maxRecords = 2 * ledger.MaxCount
 // Count is the open conflicts among some letters. Nobody changes one in place.
 type Count struct {
 	ledger.Tally
-	TopicID [16]byte       `json:"topic_id"`
-	Trails  []ledger.Trail `json:"trails"` // by partition; those of several topics are numbered through
-	Former  int            `json:"former"` // how many of these are of topics that get no new letters
+	TopicID kafkaid.TopicID `json:"topic_id"`
+	Trails  []ledger.Trail  `json:"trails"` // by partition; those of several topics are numbered through
+	Former  int             `json:"former"` // how many of these are of topics that get no new letters
 	// Groups say in what a sample of them differ from their originals, as far as these could be read.
 	Groups fields.Groups `json:"groups"`
 }
@@ -60,7 +61,7 @@ type Counter struct {
 
 	// These belong to whichever counter has the group's turn.
 	book
-	topicID     [16]byte
+	topicID     kafkaid.TopicID
 	trails      []ledger.Trail
 	next        map[int32]int64 // by partition: the ledger has got all before this offset in its current pass
 	differences differences
@@ -147,7 +148,7 @@ func (c *Counter) Count(ctx context.Context) (Count, error) {
 		err = c.read(ctx, logs, others)
 	}
 	if err != nil {
-		letters.markStale()
+		letters.setStale()
 		return Count{}, err
 	}
 	tally := c.ledger.Tally()
@@ -155,7 +156,7 @@ func (c *Counter) Count(ctx context.Context) (Count, error) {
 }
 
 // follow forgets what the topic no longer has.
-func (c *Counter) follow(id [16]byte, logs []letterLog) {
+func (c *Counter) follow(id kafkaid.TopicID, logs []letterLog) {
 	isOther := id != c.topicID || len(logs) < len(c.trails)
 	for i, trail := range c.trails {
 		isOther = isOther || logs[i].end < trail.End

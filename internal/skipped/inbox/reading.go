@@ -63,7 +63,7 @@ func (c *Counter) take(ctx context.Context, log letterLog, b *letterBatch) error
 		if err := c.add(ctx, ledger.Place{Partition: log.partition, Offset: r.offset}, r.Record); err != nil {
 			return err
 		}
-		trail.Mark(r.offset)
+		trail.Add(r.offset)
 		c.next[log.partition] = r.offset + 1
 	}
 	c.next[log.partition] = max(c.next[log.partition], end)
@@ -76,7 +76,7 @@ func (c *Counter) take(ctx context.Context, log letterLog, b *letterBatch) error
 // letterBatch is a batch of a dead-letter topic.
 type letterBatch struct {
 	*wire.BatchHeader
-	mattering []storedRecord // its marked letters and decisions, of whatever rule; valid until release
+	mattering []storedRecord // its flagged letters and decisions, of whatever rule; valid until release
 	decoded   *records.Batch // nil for a control batch
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/leaders"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
@@ -55,7 +56,7 @@ func formerOf(logs []letterLog) (count int) {
 }
 
 // survey returns the partitions, and an id that changes with that of each topic.
-func (t *letterTopic) survey(ctx context.Context) (id [16]byte, logs []letterLog, err error) {
+func (t *letterTopic) survey(ctx context.Context) (id kafkaid.TopicID, logs []letterLog, err error) {
 	t.all.client.Sweep(time.Now())
 	needsWitness := time.Since(t.witnessedAt) > witnessEach
 	if needsWitness {
@@ -100,9 +101,9 @@ func (t *letterTopic) at(ctx context.Context, topic, addr string, f func(*kafkal
 	})
 }
 
-func (t *letterTopic) markStale() {
+func (t *letterTopic) setStale() {
 	for _, name := range t.names {
-		t.brokers.MarkStale(name)
+		t.brokers.SetStale(name)
 	}
 }
 

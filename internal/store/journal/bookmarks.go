@@ -12,7 +12,7 @@ import (
 // that file, ids are only read again, or those of other writers are missed. So it has no version, and earlier releases ignore it.
 type Bookmarks struct {
 	Offsets []int64 `json:"offsets"` // by partition
-	// WholeSince is the keys.Share.Whole of the topic's rule. A loss of ids changes that, and so makes the offsets void.
+	// WholeSince is the ids.Share.Whole of the topic's rule. A loss of ids changes that, and so makes the offsets void.
 	WholeSince int64 `json:"whole_since"`
 	AwaitsLost bool  `json:"awaits_lost"`  // writes wait for the rest
 	Window     int64 `json:"window"`       // of the rule; the offsets also hold for a shorter one

@@ -206,38 +206,38 @@ func TestAnIdleJournalFindsRoom(t *testing.T) {
 	}
 }
 
-func TestKeysStartWithoutRoomForTheirDirectory(t *testing.T) {
+func TestIDsStartWithoutRoomForTheirDirectory(t *testing.T) {
 	if !disk.InOwnMounts(t) {
 		return
 	}
 	d := disk.Small(t, "size=2m,nr_inodes=20")
 	d.FillWithFiles()
-	dir := filepath.Join(d.Dir, keysDir)
-	n := openKeys(t, dir, 100)
+	dir := filepath.Join(d.Dir, idsDir)
+	n := openIDs(t, dir, 100)
 	if n.log.Errors() != 1 {
 		t.Errorf("%d errors at the start", n.log.Errors())
 	}
 	n.store(0, 1)
 	d.Free()
 	n.store(1, 2)
-	if _, err := OpenKeys(n.log.cfg, n.table, n.stored); err == nil {
+	if _, err := OpenIDs(n.log.cfg, n.table, n.stored); err == nil {
 		t.Error("the directory is not locked")
 	}
-	if again := openKeys(t, copyOf(t, dir), 100); again.stored.Len() != 1 {
+	if again := openIDs(t, copyOf(t, dir), 100); again.stored.Len() != 1 {
 		t.Errorf("%d ids are restored", again.stored.Len())
 	}
 }
 
 // The process ends while the disk is full. The next one keeps the ids that were written. It takes its window for whole only
 // if those are all.
-func TestKeysKnowWhatAFullDiskHasLost(t *testing.T) {
+func TestIDsKnowWhatAFullDiskHasLost(t *testing.T) {
 	if !disk.InOwnMounts(t) {
 		return
 	}
 	for name, lost := range map[string]uint64{"no new ids": 0, "new ids": 500} {
 		t.Run(name, func(t *testing.T) {
 			d, since := disk.Small(t, "size=2m"), time.Now().UnixMilli()-hour
-			n := openKeys(t, d.Dir, 1000)
+			n := openIDs(t, d.Dir, 1000)
 			n.stored.AddedSince(since)
 			n.store(0, 1)
 			d.Fill()
@@ -245,13 +245,13 @@ func TestKeysKnowWhatAFullDiskHasLost(t *testing.T) {
 				n.store(int64(1+i), 10+i)
 			}
 			n.log.Close()
-			n = openKeys(t, d.Dir, 1000)
+			n = openIDs(t, d.Dir, 1000)
 			if v, _ := n.claim(1); v.Claim != nil || n.log.Errors() != 1 {
 				t.Errorf("the first id has the claim %v; %d errors", v.Claim, n.log.Errors())
 			}
 			d.Free()
 			n.store(1000, 2)
-			for _, n := range []*noted{n, openKeys(t, copyOf(t, d.Dir), 1000)} {
+			for _, n := range []*noted{n, openIDs(t, copyOf(t, d.Dir), 1000)} {
 				if isWhole := n.stored.Whole() == since; isWhole != (lost == 0) {
 					t.Errorf("with %d ids, it is whole since %d ms", n.stored.Len(), time.Now().UnixMilli()-n.stored.Whole())
 				}

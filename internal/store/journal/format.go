@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 )
 
 // version is the version of the file's format. All numbers have the byte order of the machine,
@@ -94,7 +95,7 @@ type Batch struct {
 	Slot      stamp.Slot
 	Partition int32
 	Client    [16]byte
-	TopicID   [16]byte
+	TopicID   kafkaid.TopicID
 	Topic     [252]byte
 	Cluster   uint64
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/syndtr/goleveldb/leveldb/journal"
 )
 
-// keysDir is the name of the directory of ids inside STATE_DIR.
-const keysDir = "keys"
+// idsDir is the name of the directory of ids inside STATE_DIR.
+const idsDir = "keys"
 
 // errVersion says that a file has a format that this Oncegate can't read.
 type errVersion struct{ theirs, ours uint64 }
@@ -34,7 +34,7 @@ func checkFormats(stateDir string) error {
 	if err := checkNumbered(stateDir, version); err != nil {
 		return err
 	}
-	return checkNumbered(filepath.Join(stateDir, keysDir), keysVersion)
+	return checkNumbered(filepath.Join(stateDir, idsDir), idsVersion)
 }
 
 // checkNumbered returns an error if a numbered file in dir has a version above newest.

@@ -14,7 +14,7 @@ import (
 	"github.com/syndtr/goleveldb/leveldb/journal"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // writeItems writes the first numbered file of dir.
@@ -74,8 +74,8 @@ func TestNewerFormatIsNotTouched(t *testing.T) {
 		},
 		"keys": func() (string, int) {
 			dir, _ := written(t, 0)
-			writeItems(t, filepath.Join(dir, keysDir), string([]byte{kindHeader, keysVersion + 1}))
-			return dir, keysVersion + 1
+			writeItems(t, filepath.Join(dir, idsDir), string([]byte{kindHeader, idsVersion + 1}))
+			return dir, idsVersion + 1
 		},
 		"numbered files": func() (string, int) {
 			dir := t.TempDir()
@@ -87,9 +87,9 @@ func TestNewerFormatIsNotTouched(t *testing.T) {
 		dir, theirs := prepare()
 		before := contentOf(t, dir)
 		_, ofJournal := Open(configOf(dir, zap.NewNop()))
-		stored := keys.NewMemory(10, 0)
-		_, ofKeys := OpenKeys(configOf(filepath.Join(dir, keysDir), zap.NewNop()), keys.NewTableIn(stored), stored)
-		for _, err := range []error{ofJournal, ofKeys} {
+		stored := ids.NewMemory(10, 0)
+		_, ofIDs := OpenIDs(configOf(filepath.Join(dir, idsDir), zap.NewNop()), ids.NewTableIn(stored), stored)
+		for _, err := range []error{ofJournal, ofIDs} {
 			if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("has version %d,", theirs)) || strings.Contains(err.Error(), "empty") {
 				t.Errorf("%s: error %v", name, err)
 			}

@@ -53,8 +53,8 @@ func Probe(cfg Config) (room Room, err error) {
 	return room, err
 }
 
-// ProbeKeys returns an error if OpenKeys would fail, or no id could be noted. It may be ErrInUse.
-func ProbeKeys(cfg Config) error {
+// ProbeIDs returns an error if OpenIDs would fail, or no id could be noted. It may be ErrInUse.
+func ProbeIDs(cfg Config) error {
 	if err := checkFormats(filepath.Dir(cfg.Dir)); err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/internal/socket/names"
 	"github.com/oncegate/oncegate/test/kit/kafka"
@@ -120,7 +120,7 @@ func TestANamesOldAddressGetsNoIDs(t *testing.T) {
 	dns.address.Store(new("127.0.0.2"))
 	s.checkHealth(t.Context())
 	s.claim(t, 1, "a")
-	a := nameOf(keys.Key{'a', 1})
+	a := nameOf(ids.ID{'a', 1})
 	expect(t, "who has the claim", []string{stranger.Do(t, "exists", a), own.Do(t, "exists", a)}, "0", "1")
 }
 
@@ -152,7 +152,7 @@ func TestALookupThatFailsLeavesTheConnections(t *testing.T) {
 	s := byHand(t, dns.use, named(store.addr))
 	isHeld, release, ended := make(chan struct{}), make(chan struct{}), make(chan error)
 	store.behave(func(_ int, command []string) []string {
-		if slices.Contains(command, nameOf(keys.Key{'h', 1})) {
+		if slices.Contains(command, nameOf(ids.ID{'h', 1})) {
 			close(isHeld)
 			<-release
 		}

@@ -10,17 +10,17 @@ import (
 	"github.com/redis/go-redis/v9"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/report/notice"
 )
 
 // Batch is a batch of records whose ids are claimed for a slot.
 type Batch struct {
-	Records []keys.Record
-	Slot    keys.Slot
+	Records []ids.Record
+	Slot    ids.Slot
 	At      int64         // when the ids are claimed, in milliseconds
 	Window  time.Duration // of its rule; 0 for Config.Window
-	Held    []keys.Held   // what the store holds, one for each record
+	Held    []ids.Held    // what the store holds, one for each record
 	Unsure  bool          // Claim has failed, and ids may be pending in the slot
 	// NeedsAnswer says that the caller writes nothing into the slot if Claim fails. The claim is then withdrawn.
 	NeedsAnswer bool
@@ -68,16 +68,16 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	}
 	requests := make([]request, 0, size)
 	// An id that comes twice in a batch is claimed only once; see the type noRetry for the reason. The same holds
-	// for records that only look the same: see keys.Shared.
-	type repeat struct{ first, again *keys.Held }
+	// for records that only look the same: see ids.Shared.
+	type repeat struct{ first, again *ids.Held }
 	var repeats []repeat
 	for _, b := range batches {
-		b.Held = make([]keys.Held, len(b.Records))
+		b.Held = make([]ids.Held, len(b.Records))
 		b.epoch, b.asked = s.epoch.number.Load(), 0
 		s.near.lookUp(b)
-		first := newFirstMarks(b.Records)
+		first := newFirstFingerprints(b.Records)
 		for i := range b.Records {
-			if b.Records[i].Key == (keys.Key{}) {
+			if b.Records[i].ID == (ids.ID{}) {
 				continue
 			}
 			n := first.add(i)
@@ -110,7 +110,7 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 		q := &requests[n]
 		h := &q.batch.Held[q.i]
 		if q.wasFree() {
-			*h = keys.Held{Slot: q.batch.Slot, At: q.batch.At}
+			*h = ids.Held{Slot: q.batch.Slot, At: q.batch.At}
 			if r := &q.batch.Records[q.i]; r.IsExact() {
 				h.Place = r.At(0, 0)
 			}
@@ -131,19 +131,19 @@ func (s *backend) Claim(ctx context.Context, batches []*Batch) error {
 	return nil
 }
 
-// firstMarks finds the first record with each Mark. It is a hash table with linear probing, since a
-// Mark is a digest already.
-type firstMarks struct {
-	records []keys.Record
+// firstFingerprints finds the first record with each Fingerprint. It is a hash table with linear probing, since a
+// Fingerprint is a digest already.
+type firstFingerprints struct {
+	records []ids.Record
 	cells   []int32 // an index + 1, or 0 if the cell is free
 }
 
-func newFirstMarks(records []keys.Record) firstMarks {
-	return firstMarks{records, make([]int32, 2<<bits.Len(uint(len(records))))}
+func newFirstFingerprints(records []ids.Record) firstFingerprints {
+	return firstFingerprints{records, make([]int32, 2<<bits.Len(uint(len(records))))}
 }
 
-// add adds record i, and returns the index of the first record with the same Mark.
-func (f firstMarks) add(i int) int {
+// add adds record i, and returns the index of the first record with the same Fingerprint.
+func (f firstFingerprints) add(i int) int {
 	fingerprint := f.records[i].Fingerprint
 	for at := fingerprint * 0x9e3779b97f4a7c15 >> 32; ; at++ {
 		cell := &f.cells[at&uint64(len(f.cells)-1)]

@@ -6,7 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // This file turns the requests of a claim into commands, and sends them.
@@ -92,7 +92,7 @@ func (s *backend) claimsOneByOne(ctx context.Context, requests []*request, sets 
 		if r.IsExact() {
 			value = pendingAs(claim, r)
 		}
-		q.answer, q.isGroup = sets.set(names.name(r.Key), value, "nx", "get", "px", ttl), false
+		q.answer, q.isGroup = sets.set(names.name(r.ID), value, "nx", "get", "px", ttl), false
 		pipe.Process(ctx, noRetry{q.answer})
 	}
 	return pipe
@@ -114,7 +114,7 @@ func (s *backend) claimsInGroups(ctx context.Context, requests []*request, msete
 				addSummary(ctx, pipe, current)
 			}
 			r := &current.Records[q.i]
-			names[n], values[n] = text.name(r.Key), pendingAs(claim, r)
+			names[n], values[n] = text.name(r.ID), pendingAs(claim, r)
 		}
 		answer := setAll(ctx, msetex, names, values, "nx", "px", s.lifetimeOfClaim(current))
 		pipe.Process(ctx, &group{Cmder: answer, ids: len(some), isClaim: true})
@@ -129,9 +129,9 @@ func (s *backend) claimsInGroups(ctx context.Context, requests []*request, msete
 // firstGroup returns the first requests that can share a command. They have one window, and no id twice: two batches may
 // have the same id, and one command would give it to both.
 func firstGroup(requests []*request) []*request {
-	ids := make([]keys.Key, 0, maxGroup)
+	ids := make([]ids.ID, 0, maxGroup)
 	for _, q := range requests[:min(len(requests), maxGroup)] {
-		id := q.batch.Records[q.i].Key
+		id := q.batch.Records[q.i].ID
 		if q.batch.Window != requests[0].batch.Window || slices.Contains(ids, id) {
 			break
 		}

@@ -6,9 +6,9 @@ import (
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
-// A key comes twice in a batch. It is claimed once, since two answers could differ. The model
-// check of dedup/keys shows how that loses a record.
-func TestKeyIsClaimedOnce(t *testing.T) {
+// An id comes twice in a batch. It is claimed once, since two answers could differ. The model
+// check of dedup/ids shows how that loses a record.
+func TestIDIsClaimedOnce(t *testing.T) {
 	store := startService(t)
 	s := byHand(t, allowMSETEX, store.addr)
 	expect(t, "in a group", s.claim(t, 1, "cdc"), "mine", "mine", "mine")
@@ -17,7 +17,7 @@ func TestKeyIsClaimedOnce(t *testing.T) {
 	expect(t, "the group sets nothing", store.commandsFor(), "msetex 3 nx", "set nx", "set nx", "set nx")
 }
 
-// Two records have keys of their own, but look the same in the log. They must be in one slot.
+// Two records have ids of their own, but look the same in the log. They must be in one slot.
 func TestRecordsThatLookTheSameAreClaimedTogether(t *testing.T) {
 	s := open(t, nil, redis.Start(t).Addr)
 	s.claim(t, 1, "e")

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tier"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -36,7 +36,7 @@ func TestHashSlotMoves(t *testing.T) {
 		t.Errorf("the log does not warn: %v", s.logs.All())
 	}
 
-	slot := from.Do(t, "cluster", "keyslot", nameOf(keys.Key{'a', 1}))
+	slot := from.Do(t, "cluster", "keyslot", nameOf(ids.ID{'a', 1}))
 	to.Do(t, "cluster", "setslot", slot, "importing", from.Do(t, "cluster", "myid"))
 	from.Do(t, "cluster", "setslot", slot, "migrating", to.Do(t, "cluster", "myid"))
 	if err := s.Claim(t.Context(), []*Batch{batch(1, "a")}); !strings.Contains(fmt.Sprint(err), "the right ASKING") {

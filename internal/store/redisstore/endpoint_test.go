@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
@@ -52,7 +52,7 @@ func TestAddressFollowsAFailoverLate(t *testing.T) {
 			if err := s.Claim(t.Context(), []*Batch{batch(2, "b")}); err != nil {
 				t.Fatal(err)
 			}
-			if n := next.Do(t, "exists", nameOf(keys.Key{'a', 1}), nameOf(keys.Key{'b', 1})); n != "2" {
+			if n := next.Do(t, "exists", nameOf(ids.ID{'a', 1}), nameOf(ids.ID{'b', 1})); n != "2" {
 				t.Errorf("the new master has %s of 2 ids", n)
 			}
 		})

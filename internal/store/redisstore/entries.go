@@ -7,8 +7,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 )
 
 // This file reads the entries of ids, and changes nothing.
@@ -49,16 +50,16 @@ func (s *backend) getEach(ctx context.Context, to pipeliner, names []string) ([]
 // LookUp returns what a store holds for some ids, or nil for each that it lacks. It changes nothing.
 //
 //go:noinline
-func LookUp(ctx context.Context, store *Store, ids []refill.ID) ([]*keys.Held, error) {
+func LookUp(ctx context.Context, store *Store, wanted []refill.ID) ([]*ids.Held, error) {
 	s := store.hidden.(*backend)
-	names := make([]string, len(ids))
-	for i, id := range ids {
-		names[i] = nameOf(id.Key)
+	names := make([]string, len(wanted))
+	for i, id := range wanted {
+		names[i] = nameOf(id.Digest)
 	}
 	values, err := s.getEach(ctx, s.client(), names) // it is not tried again, and a proxy may hang up on MGET
-	all := make([]*keys.Held, len(values))
+	all := make([]*ids.Held, len(values))
 	for i, value := range values {
-		if held, err := parse(value, [16]byte{}); err == nil {
+		if held, err := parse(value, kafkaid.NoTopicID); err == nil {
 			all[i] = &held
 		}
 	}

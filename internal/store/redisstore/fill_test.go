@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/filling"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -109,7 +109,7 @@ func beginIndex(t *testing.T, s *opened) filling.Index {
 func chunkOf(letters string, onlyFollows bool) *refill.Chunk {
 	c := &refill.Chunk{Partition: 3, From: 10, To: 10, OnlyFollows: onlyFollows}
 	for _, r := range batch(0, letters).Records {
-		c.IDs = append(c.IDs, refill.ID{Key: r.Key, Place: keys.Place{Partition: 3, Offset: c.To, Sum: r.Sum}, At: time.Now().UnixMilli()})
+		c.IDs = append(c.IDs, refill.ID{Digest: r.ID, Place: ids.Place{Partition: 3, Offset: c.To, Sum: r.Sum}, At: time.Now().UnixMilli()})
 		c.To++
 	}
 	return c

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
@@ -147,12 +147,12 @@ func TestGroupsWriteTheSameEntries(t *testing.T) {
 		}
 		s, exact, long := byHand(t, allowMSETEX, store.addr), batch(2, "cd"), batch(3, "ef")
 		s.keep(t, 1, "ab", 10)
-		exact.At, exact.Records[0].LongSum, long.At, long.Window = 1, keys.LongSum{1, 2, 3}, 2, 48*time.Hour
+		exact.At, exact.Records[0].LongSum, long.At, long.Window = 1, ids.LongSum{1, 2, 3}, 2, 48*time.Hour
 		if err := s.Claim(t.Context(), []*Batch{exact, long}); err != nil {
 			t.Fatal(err)
 		}
 		for _, letter := range "abcdef" {
-			name := nameOf(keys.Key{uint64(letter), 1})
+			name := nameOf(ids.ID{uint64(letter), 1})
 			entries[n] = append(entries[n], fmt.Sprintf("%q for %v", store.Do(t, "get", name), store.TTL(t, name).Round(time.Hour)))
 		}
 	}
@@ -234,7 +234,7 @@ func TestEachConnectionIsTried(t *testing.T) {
 	// Another claim keeps the old connection busy.
 	isHeld, release := make(chan struct{}), make(chan struct{})
 	store.behave(func(_ int, command []string) []string {
-		if slices.Contains(command, nameOf(keys.Key{'h', 1})) {
+		if slices.Contains(command, nameOf(ids.ID{'h', 1})) {
 			close(isHeld)
 			<-release
 		}
@@ -335,7 +335,7 @@ func TestAClaimThatFailsInItsSecondRoundTripIsWithdrawn(t *testing.T) {
 	}
 	store.refuse("")
 	s.awaitUp(t)
-	first, last := nameOf(b.Records[0].Key), nameOf(repeat.Records[0].Key)
+	first, last := nameOf(b.Records[0].ID), nameOf(repeat.Records[0].ID)
 	expect(t, "entries", []string{store.Do(t, "exists", first), store.Do(t, "exists", last)}, "0", "1")
 }
 

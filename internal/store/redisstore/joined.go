@@ -6,19 +6,19 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // Joined reports for each slot whether a batch other than its owner may have filled it; see backend.Joined.
 //
 //go:noinline
-func (s *Store) Joined(ctx context.Context, slots []keys.Slot) []bool {
+func (s *Store) Joined(ctx context.Context, slots []ids.Slot) []bool {
 	return s.hidden.(*backend).Joined(ctx, slots)
 }
 
 // Joined reports for each slot whether the store counts any writer besides its owner. If the store does not
 // answer, it reports true for all slots.
-func (s *backend) Joined(ctx context.Context, slots []keys.Slot) []bool {
+func (s *backend) Joined(ctx context.Context, slots []ids.Slot) []bool {
 	responses := make([]*redis.StringCmd, len(slots))
 	answered := false
 	if s.down.Load() == nil {
@@ -37,7 +37,7 @@ func (s *backend) Joined(ctx context.Context, slots []keys.Slot) []bool {
 	}
 	joined := make([]bool, len(slots))
 	for i, response := range responses {
-		joined[i] = !answered || (response.Err() != redis.Nil && response.Val() != strconv.Itoa(int(keys.OnlyOwner)))
+		joined[i] = !answered || (response.Err() != redis.Nil && response.Val() != strconv.Itoa(int(ids.OnlyOwner)))
 	}
 	return joined
 }

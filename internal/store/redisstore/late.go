@@ -8,8 +8,8 @@ import "slices"
 //   - A claim, and an id that is put back or read from its topic, set only a name that is free. If a claim was withdrawn, its
 //     ids are pending in a closed slot, and the next batch that has them frees them.
 //   - A freed id, a slot's writers, a bookmark and the count of open conflicts change only from the value that was expected.
-//   - A stored id is set without a check, but what it says stays true. The times of a roster, and the end of a mark, only grow.
-//   - An old checkpoint only makes more ids be sent after a failover. A mark that is opened once more, and an old summary, err on
+//   - A stored id is set without a check, but what it says stays true. The times of a roster, and the end of a barrier, only grow.
+//   - An old checkpoint only makes more ids be sent after a failover. A barrier that is opened once more, and an old summary, err on
 //     the side of storing a record again.
 //   - A heartbeat does replace a newer one. lateBeats tells that from a loss.
 

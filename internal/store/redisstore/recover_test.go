@@ -8,15 +8,15 @@ import (
 
 	client "github.com/redis/go-redis/v9"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/tap"
 	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
-// acknowledge records that a broker has stored a batch whose keys are claimed.
+// acknowledge records that a broker has stored a batch whose ids are claimed.
 func (s *opened) acknowledge(b *Batch) {
-	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
+	table, _ := ids.Shared(b.Records, b.Held, b.Slot)
 	v := table.Submit(b.Records, b.Slot)
 	v.Claim.At = b.At
 	table.Acknowledged(&v, b.Records, 0)
@@ -46,7 +46,7 @@ func TestMasterBecomesReplica(t *testing.T) {
 	s := open(t, nil, nameFor(t, &master))
 	b := s.insist(t, 1, "a")
 	for _, server := range []*redis.Server{old, next} { // another Oncegate has found the record
-		order(server, "set", nameOf(b.Records[0].Key), stored(keys.Place{}))
+		order(server, "set", nameOf(b.Records[0].ID), stored(ids.Place{}))
 	}
 	host, port, _ := net.SplitHostPort(next.Addr)
 	order(old, "slaveof", host, port)

@@ -125,9 +125,9 @@ type restoration struct {
 }
 
 func (r *restoration) restoreAll(ctx context.Context) error {
-	all := r.store.nearKeys()
+	all := r.store.nearIDs()
 	r.checkpoint.isStuck = false
-	if err := r.restoreMarks(ctx); err != nil { // first, since an id without its mark could leave a wrong last value
+	if err := r.restoreBarriers(ctx); err != nil { // first, since an id without its barrier could leave a wrong last value
 		return err
 	}
 	layout, err := r.store.layoutOf(ctx, r.conn)
@@ -166,13 +166,13 @@ func (r *restoration) restoreAll(ctx context.Context) error {
 //
 // A service with hidden shards, or one that evicts, can lose ids and keep the checkpoint. So that counts only if a sample of its ids
 // is there: the newest, and some of every age.
-func (r *restoration) countKept(ctx context.Context, all []nearKey) (int, error) {
+func (r *restoration) countKept(ctx context.Context, all []nearID) (int, error) {
 	answer := r.conn.Get(ctx, r.nameOfCheckpoint())
 	if err := answer.Err(); err != nil && !isAnswer(err) {
 		return 0, err
 	}
 	number, _ := answer.Uint64()
-	kept, _ := slices.BinarySearchFunc(all, number, func(n nearKey, number uint64) int { return cmp.Compare(n.number, number) })
+	kept, _ := slices.BinarySearchFunc(all, number, func(n nearID, number uint64) int { return cmp.Compare(n.number, number) })
 	const newest, older = 1000, 500
 	firstNew := max(0, kept-newest)
 	sample := slices.Clone(all[firstNew:kept])
@@ -186,11 +186,11 @@ func (r *restoration) countKept(ctx context.Context, all []nearKey) (int, error)
 }
 
 // putBack writes some ids, if the master lacks them.
-func (r *restoration) putBack(ctx context.Context, some []nearKey) error {
+func (r *restoration) putBack(ctx context.Context, some []nearID) error {
 	pipe := r.conn.Pipeline()
 	for _, n := range some {
 		if left := time.Until(time.UnixMilli(n.until)); left >= time.Millisecond {
-			pipe.SetNX(ctx, nameOf(n.key), stored(n.at), left)
+			pipe.SetNX(ctx, nameOf(n.id), stored(n.at), left)
 		}
 	}
 	err := r.permit.run(ctx, r.conn, pipe.Cmds())

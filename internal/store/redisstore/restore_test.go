@@ -78,7 +78,7 @@ func TestACheckpointIsCheckedByASample(t *testing.T) {
 	s := byHand(t, withRoom, server.Addr)
 	remove := []any{"del"}
 	for _, r := range s.keepMany(t, 1, 5000).Records[100:200] {
-		remove = append(remove, nameOf(r.Key))
+		remove = append(remove, nameOf(r.ID))
 	}
 	server.Do(t, remove...)
 	server.Kill()
@@ -112,7 +112,7 @@ func TestACheckpointEndsWithTheLayout_Slow(t *testing.T) {
 	t.Parallel()
 	c := redis.StartCluster(t)
 	s := byHand(t, func(cfg *Config) { withRoom(cfg); cfg.Cluster = true }, c.Addrs()...)
-	name := nameOf(s.keepMany(t, 1, 3000).Records[1].Key)
+	name := nameOf(s.keepMany(t, 1, 3000).Records[1].ID)
 	slot, to := c.Masters[0].Do(t, "cluster", "keyslot", name), 0
 	for i, m := range c.Masters {
 		if m.Do(t, "cluster", "countkeysinslot", slot) != "0" {

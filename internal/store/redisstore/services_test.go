@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/test/kit/kafka"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -49,7 +49,7 @@ func probe(t *testing.T, addr string) (doubts string, err error) {
 	return doubts, err
 }
 
-// usesScripts has keys of many hash slots settled and freed by scripts, and checks the result.
+// usesScripts has ids of many hash slots settled and freed by scripts, and checks the result.
 func (s *opened) usesScripts(t *testing.T) {
 	t.Helper()
 	settleAs(s.backend, s.insist(t, 1, "abcd"), false)
@@ -119,8 +119,8 @@ func TestRefusedCommandBlocksNoOthers(t *testing.T) {
 		}
 	}
 
-	// Another program has made a list of a key.
-	spoiled, name := s.insist(t, 1, "ab"), nameOf(keys.Key{'a', 1})
+	// Another program has made a list of an id.
+	spoiled, name := s.insist(t, 1, "ab"), nameOf(ids.ID{'a', 1})
 	server.Do(t, "del", name)
 	server.Do(t, "lpush", name, "x")
 	settleAs(s.backend, spoiled, false)
@@ -190,7 +190,7 @@ func TestEvictionThatIsNotTold(t *testing.T) {
 	}
 	for _, limit := range []int{1, 0} {
 		server.Do(t, "settings", "set", "maxmemory", limit)
-		server.Await(t, "0", "exists", nameOf(keys.Key{'a', 1}))
+		server.Await(t, "0", "exists", nameOf(ids.ID{'a', 1}))
 	}
 	if s.checkHealth(t.Context()); !s.logged("evicts ids") {
 		t.Errorf("the log has %v", s.logs.All())

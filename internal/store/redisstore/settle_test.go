@@ -11,12 +11,12 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	testredis "github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
 
-// unconnected returns a Store with room for 16 keys in its near cache. It can't send anything.
+// unconnected returns a Store with room for 16 ids in its near cache. It can't send anything.
 func unconnected(t *testing.T) *backend {
 	s, err := newBackend(Config{Window: time.Hour})
 	if err != nil {
@@ -27,14 +27,14 @@ func unconnected(t *testing.T) *backend {
 
 // settleAs records that a broker has stored the records of a batch that was claimed at Batch.At.
 func settleAs(s *backend, b *Batch, mine bool) {
-	table, _ := keys.Shared(b.Records, slices.Repeat([]keys.Held{{Slot: b.Slot}}, len(b.Records)), b.Slot)
+	table, _ := ids.Shared(b.Records, slices.Repeat([]ids.Held{{Slot: b.Slot}}, len(b.Records)), b.Slot)
 	v := table.Submit(b.Records, b.Slot)
 	v.Claim.At = b.At
 	table.Acknowledged(&v, b.Records, 0)
 	s.Settle(table, v.Claim, mine, b.Window)
 }
 
-// commands is a pipeline that only lists its commands, each with the time for which it sets keys.
+// commands is a pipeline that only lists its commands, each with the time for which it sets ids.
 type commands struct {
 	redis.Pipeliner
 	list []string
@@ -50,9 +50,9 @@ func (c *commands) Eval(_ context.Context, _ string, _ []string, args ...any) *r
 	return nil
 }
 
-// Only the owner of a young claim sets its keys without a look at them, and only at its first attempt.
+// Only the owner of a young claim sets its ids without a look at them, and only at its first attempt.
 // Late news never make a window longer.
-func TestWhoSetsKeysWithoutALook(t *testing.T) {
+func TestWhoSetsIDsWithoutALook(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		foreign, exact bool
@@ -89,9 +89,9 @@ func TestWhoSetsKeysWithoutALook(t *testing.T) {
 	}
 }
 
-// The near cache has the newest keys, each until its window is over. That counts from its claim. It lists a key that was
+// The near cache has the newest ids, each until its window is over. That counts from its claim. It lists an id that was
 // found in the log, but does not answer for it.
-func TestNearCacheHasTheNewestKeys(t *testing.T) {
+func TestNearCacheHasTheNewestIDs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := unconnected(t)
@@ -99,15 +99,15 @@ func TestNearCacheHasTheNewestKeys(t *testing.T) {
 			t.Helper()
 			var known, listed []rune
 			b := batch(9, "abcdefghijklmnopqrst")
-			b.Held = make([]keys.Held, len(b.Records))
+			b.Held = make([]ids.Held, len(b.Records))
 			s.near.lookUp(b)
 			for i, h := range b.Held {
 				if h.Stored && h.Place.Sum == b.Records[i].Sum {
 					known = append(known, rune(h.Place.Sum))
 				}
 			}
-			for _, n := range s.nearKeys() {
-				listed = append(listed, rune(n.key[0]))
+			for _, n := range s.nearIDs() {
+				listed = append(listed, rune(n.id[0]))
 			}
 			if string(known) != want || string(listed) != want+found {
 				t.Errorf("%s: it knows %q and lists %q, want %q", when, string(known), string(listed), want)
@@ -133,7 +133,7 @@ func TestNearCacheHasTheNewestKeys(t *testing.T) {
 	})
 }
 
-// A claim does not wait for many news of keys that the near cache has. They follow it at once.
+// A claim does not wait for many news of ids that the near cache has. They follow it at once.
 func TestWhichNewsComeBehindAClaim(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -155,7 +155,7 @@ func TestWhichNewsComeBehindAClaim(t *testing.T) {
 		}
 		settleAs(s.backend, s.insist(t, 1, string(letters)), !c.foreign)
 		s.insist(t, 2, "a")
-		isStored := func() bool { return s.client().Get(t.Context(), nameOf(keys.Key{1000, 1})).Val()[0] == kindStored }
+		isStored := func() bool { return s.client().Get(t.Context(), nameOf(ids.ID{1000, 1})).Val()[0] == kindStored }
 		if behind := !isStored(); behind != c.behind || behind != (len(s.wake) > 0) {
 			t.Errorf("%s: behind the claim: %t; %d calls for them", name, behind, len(s.wake))
 		}
@@ -171,7 +171,7 @@ func TestUnresolvedIDStaysPending(t *testing.T) {
 	s := open(t, nil, testredis.Start(t).Addr)
 	s.claim(t, 1, "ab")
 	b := s.insist(t, 2, "ab")
-	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
+	table, _ := ids.Shared(b.Records, b.Held, b.Slot)
 	old := table.Claims()[0]
 	table.Holds(old, b.Records[:1], 7)
 	s.SettleStored(table, old, 0)

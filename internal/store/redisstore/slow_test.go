@@ -16,7 +16,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
@@ -98,7 +98,7 @@ func (s *slowServer) answer(command []string) string {
 		return ":0\r\n"
 	case command[0] == "eval":
 		s.scripts.Add(1)
-		return "+" + strconv.Itoa(int(keys.OnlyOwner)) + "\r\n"
+		return "+" + strconv.Itoa(int(ids.OnlyOwner)) + "\r\n"
 	case slices.Contains(command, "get"):
 		return "$-1\r\n"
 	}
@@ -110,7 +110,7 @@ func many(producer int64, count int) *Batch {
 	b := batch(producer, "")
 	b.Slot.Partition, b.NeedsAnswer = int32(producer), true
 	for i := range uint64(count) {
-		b.Records = append(b.Records, keys.Record{Key: keys.Key{uint64(producer)<<32 | i, 2}, Fingerprint: i})
+		b.Records = append(b.Records, ids.Record{ID: ids.ID{uint64(producer)<<32 | i, 2}, Fingerprint: i})
 	}
 	return b
 }
@@ -186,7 +186,7 @@ func TestADeadStoreIsNoticedAfterOneTimeout(t *testing.T) {
 		began := time.Now()
 		for n := range int64(6) {
 			calling.Go(func() { timeOf(t.Context(), s, many(n+1, 5000)) })
-			calling.Go(func() { s.ReadMarks(t.Context(), make([]MarkQuery, 1)) }) // the library would send this again
+			calling.Go(func() { s.ReadBarriers(t.Context(), make([]BarrierQuery, 1)) }) // the library would send this again
 		}
 		calling.Wait()
 		if took := time.Since(began); !s.Stats().Down || took > defaultTimeout*11/10 {

@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/config/certs"
 	"github.com/oncegate/oncegate/test/kit/kafka"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -58,16 +58,16 @@ func usualTimeout(c *Config) { c.Timeout = 0 }
 
 var topic = [16]byte{7}
 
-// batch returns a batch with a key for each letter.
+// batch returns a batch with an id for each letter.
 func batch(producer int64, letters string) *Batch {
-	b := &Batch{Slot: keys.Slot{Topic: topic, ProducerID: producer, Partition: 3, Epoch: 1, First: 9, From: 1 << 40}, At: time.Now().UnixMilli()}
+	b := &Batch{Slot: ids.Slot{Topic: topic, ProducerID: producer, Partition: 3, Epoch: 1, First: 9, From: 1 << 40}, At: time.Now().UnixMilli()}
 	for _, c := range letters {
-		b.Records = append(b.Records, keys.Record{Key: keys.Key{uint64(c), 1}, Fingerprint: uint64(c), Sum: uint16(c)})
+		b.Records = append(b.Records, ids.Record{ID: ids.ID{uint64(c), 1}, Fingerprint: uint64(c), Sum: uint16(c)})
 	}
 	return b
 }
 
-// insist claims the keys of a batch. It tries again while the store can't be used.
+// insist claims the ids of a batch. It tries again while the store can't be used.
 func (s *opened) insist(t *testing.T, producer int64, letters string) *Batch {
 	t.Helper()
 	b := batch(producer, letters)
@@ -102,7 +102,7 @@ func (s *opened) claim(t *testing.T, producer int64, letters string) (held []str
 func (s *opened) store(t *testing.T, producer int64, letters string, offset int64) {
 	t.Helper()
 	b := s.insist(t, producer, letters)
-	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
+	table, _ := ids.Shared(b.Records, b.Held, b.Slot)
 	v := table.Submit(b.Records, b.Slot)
 	v.Claim.At = b.At
 	table.Acknowledged(&v, b.Records, offset)
@@ -124,7 +124,7 @@ func (s *opened) logged(part string) bool {
 	})
 }
 
-// Two Oncegates claim the same keys. The first one gets them, and the second one learns in which
+// Two Oncegates claim the same ids. The first one gets them, and the second one learns in which
 // slot they are pending, and later where they are stored.
 func TestClaims(t *testing.T) {
 	t.Parallel()
@@ -141,7 +141,7 @@ func TestClaims(t *testing.T) {
 	await(t, "without another claim", func() bool { return b.claim(t, 8, "v")[0] == "@50" })
 }
 
-// A key that is free again can be claimed. News that comes late changes nothing.
+// An id that is free again can be claimed. News that comes late changes nothing.
 func TestFreeAgain(t *testing.T) {
 	server := redis.Start(t)
 	a, b := open(t, nil, server.Addr), open(t, nil, server.Addr)
@@ -149,16 +149,16 @@ func TestFreeAgain(t *testing.T) {
 	b.stop() // otherwise its loop may still be sending an update when ping returns
 	<-b.ended
 	a.claim(t, 1, "x")
-	found := func(s *opened, marks []uint64) {
+	found := func(s *opened, fingerprints []uint64) {
 		was := batch(1, "x")
-		table, _ := keys.Shared(was.Records, []keys.Held{{Slot: was.Slot, At: was.At}}, keys.Slot{})
-		v := table.Submit(was.Records, keys.Slot{})
+		table, _ := ids.Shared(was.Records, []ids.Held{{Slot: was.Slot, At: was.At}}, ids.Slot{})
+		v := table.Submit(was.Records, ids.Slot{})
 		at := batch(9, "x")
 		if err := s.Claim(t.Context(), []*Batch{at}); err != nil {
 			t.Fatal(err)
 		}
 		v.Claim.At = at.Held[0].At
-		table.Found(v.Claim, marks, 70)
+		table.Found(v.Claim, fingerprints, 70)
 		s.Settle(table, v.Claim, false, 0)
 		s.ping(t.Context())
 	}
@@ -169,7 +169,7 @@ func TestFreeAgain(t *testing.T) {
 	expect(t, "late news", a.claim(t, 3, "x"), "#2")
 }
 
-// However many batches and keys there are, one round trip is enough, and it brings the news along.
+// However many batches and ids there are, one round trip is enough, and it brings the news along.
 func TestOneRoundTrip(t *testing.T) {
 	server := redis.Start(t)
 	addr, turns, _ := count(t, server.Addr)
@@ -195,7 +195,7 @@ func TestOneRoundTrip(t *testing.T) {
 }
 
 // The connection breaks before the store's answer. The client library must not send the claim
-// again: in between, another Oncegate may have set some of the keys free.
+// again: in between, another Oncegate may have set some of the ids free.
 func TestClaimIsSentOnce(t *testing.T) {
 	addr, turns, lose := count(t, redis.Start(t).Addr)
 	s := open(t, nil, addr)
@@ -246,7 +246,7 @@ func (c watched) Read(p []byte) (int, error) {
 }
 
 // The store is killed, and frozen. Nobody waits for it longer than once. When it is back, it has
-// all keys.
+// all ids.
 func TestStoreIsDown(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
@@ -287,8 +287,8 @@ func TestStoreIsDown(t *testing.T) {
 	}
 }
 
-// The store is restarted without its data. Oncegate soon gives it back the keys that it knows to
-// be stored, though no client writes. It says for how long keys are known.
+// The store is restarted without its data. Oncegate soon gives it back the ids that it knows to
+// be stored, though no client writes. It says for how long ids are known.
 func TestStoreIsEmptied(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
@@ -324,7 +324,7 @@ func TestFailover(t *testing.T) {
 	s.ping(t.Context())
 	direct := open(t, withPassword, replica.Addr)
 	await(t, "the replica has the key", func() bool {
-		n, err := direct.client().Exists(t.Context(), nameOf(keys.Key{'a', 1})).Result()
+		n, err := direct.client().Exists(t.Context(), nameOf(ids.ID{'a', 1})).Result()
 		return err == nil && n == 1
 	})
 	s.claim(t, 2, "b")
@@ -333,16 +333,16 @@ func TestFailover(t *testing.T) {
 	expect(t, "at the replica", direct.claim(t, 4, "ac"), "@5", "#3")
 }
 
-// A key is kept for the window, a pending one for a day longer. A duplicate does not extend that.
-func TestKeysExpire(t *testing.T) {
+// An id is kept for the window, a pending one for a day longer. A duplicate does not extend that.
+func TestIDsExpire(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	s, name := open(t, nil, server.Addr), nameOf(keys.Key{'a', 1})
+	s, name := open(t, nil, server.Addr), nameOf(ids.ID{'a', 1})
 	hours := func(name string) time.Duration {
 		return s.client().PTTL(t.Context(), name).Val().Round(time.Hour) / time.Hour
 	}
 	s.claim(t, 1, "p")
-	if left := hours(nameOf(keys.Key{'p', 1})); left != 25 {
+	if left := hours(nameOf(ids.ID{'p', 1})); left != 25 {
 		t.Errorf("a pending key is kept for %d hours, want 25", left)
 	}
 	s.store(t, 2, "a", 5)
@@ -363,9 +363,9 @@ func TestNewsOfALargeBatch(t *testing.T) {
 	t.Parallel()
 	b := batch(1, "")
 	for i := range uint64(2*maxCommands + 1) {
-		b.Records, b.Held = append(b.Records, keys.Record{Key: keys.Key{i, 1}, Fingerprint: i}), append(b.Held, keys.Held{Slot: b.Slot})
+		b.Records, b.Held = append(b.Records, ids.Record{ID: ids.ID{i, 1}, Fingerprint: i}), append(b.Held, ids.Held{Slot: b.Slot})
 	}
-	table, _ := keys.Shared(b.Records, b.Held, b.Slot)
+	table, _ := ids.Shared(b.Records, b.Held, b.Slot)
 	v := table.Submit(b.Records, b.Slot)
 	table.Acknowledged(&v, b.Records, 0)
 	s := unconnected(t)
@@ -377,7 +377,7 @@ func TestNewsOfALargeBatch(t *testing.T) {
 	}
 }
 
-// A cluster refuses a command with keys of several hash slots, even if it has only one node.
+// A cluster refuses a command with ids of several hash slots, even if it has only one node.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	// By default, the port of the cluster's bus lies among those that outgoing connections get.
@@ -397,7 +397,7 @@ func TestCluster(t *testing.T) {
 	expect(t, "stored", open(t, func(c *Config) { c.Cluster = true }, server.Addr).claim(t, 3, "yxa"), "@6", "@5", "#1")
 }
 
-// A store that may drop keys is refused, and so is one that is full.
+// A store that may drop ids is refused, and so is one that is full.
 func TestStoreWithoutRoom(t *testing.T) {
 	t.Parallel()
 	for setting, want := range map[string]string{"allkeys-lru": "set noeviction", "noeviction": "OOM"} {
@@ -443,7 +443,7 @@ func TestLogin(t *testing.T) {
 	}
 }
 
-// BenchmarkClaim claims new keys, and tells the store what became of those before.
+// BenchmarkClaim claims new ids, and tells the store what became of those before.
 func BenchmarkClaim(b *testing.B) {
 	server := redis.Start(b)
 	s, err := openBackend(Config{Addresses: []string{server.Addr}, Window: time.Hour, Bytes: 1 << 20, Log: zap.NewNop()})
@@ -455,15 +455,15 @@ func BenchmarkClaim(b *testing.B) {
 	for _, size := range []int{5, 5000} {
 		b.Run(fmt.Sprint(size, " keys"), func(b *testing.B) {
 			for b.Loop() {
-				one := &Batch{Records: make([]keys.Record, size), Slot: keys.Slot{Topic: topic, ProducerID: 1}, At: time.Now().UnixMilli()}
+				one := &Batch{Records: make([]ids.Record, size), Slot: ids.Slot{Topic: topic, ProducerID: 1}, At: time.Now().UnixMilli()}
 				for i := range one.Records {
 					digest := random.Uint64()
-					one.Records[i] = keys.Record{Key: keys.Key{digest, 1}, Fingerprint: digest}
+					one.Records[i] = ids.Record{ID: ids.ID{digest, 1}, Fingerprint: digest}
 				}
 				if err := s.Claim(b.Context(), []*Batch{one}); err != nil {
 					b.Fatal(err)
 				}
-				table, _ := keys.Shared(one.Records, one.Held, one.Slot)
+				table, _ := ids.Shared(one.Records, one.Held, one.Slot)
 				v := table.Submit(one.Records, one.Slot)
 				v.Claim.At = one.At
 				table.Acknowledged(&v, one.Records, 0)
@@ -473,8 +473,8 @@ func BenchmarkClaim(b *testing.B) {
 	}
 }
 
-// A server restarts without its newest keys, and needs a while to load the others. It refuses
-// commands meanwhile, so it must get the keys back after that.
+// A server restarts without its newest ids, and needs a while to load the others. It refuses
+// commands meanwhile, so it must get the ids back after that.
 func TestRestartThatLoadsSlowly(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t, "--key-load-delay", "1000", "--loading-process-events-interval-bytes", "1024")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // A retry learns only where its own ids are pending. So it has to read the slot, unless it knows that it has all ids of
@@ -17,14 +17,14 @@ import (
 // long as the brokers remember the producer id.
 
 // nameOfSummary returns the name of the newest summary of a slot's producer id and partition.
-func nameOfSummary(slot keys.Slot) string {
+func nameOfSummary(slot ids.Slot) string {
 	return fmt.Sprintf("%sclaim:%x:%d:%d", prefix, slot.Topic, slot.Partition, slot.ProducerID)
 }
 
 // summaryOf returns the summary of a claim. at is as in Batch.
-func summaryOf(slot keys.Slot, at int64, ids []keys.Key) string {
+func summaryOf(slot ids.Slot, at int64, written []ids.ID) string {
 	text := []byte(pending(slot, at))
-	for _, id := range ids {
+	for _, id := range written {
 		text = appendName(text, id)
 	}
 	sum := sha256.Sum256(text)
@@ -37,21 +37,21 @@ func addSummary(ctx context.Context, pipe redis.Pipeliner, b *Batch) {
 	if !b.LeavesSummary {
 		return
 	}
-	ids := make([]keys.Key, 0, len(b.Records))
+	written := make([]ids.ID, 0, len(b.Records))
 	for i, r := range b.Records {
-		if r.Key == (keys.Key{}) {
+		if r.ID == (ids.ID{}) {
 			return
 		}
 		if !b.Held[i].Stored {
-			ids = append(ids, r.Key)
+			written = append(written, r.ID)
 		}
 	}
-	pipe.Do(ctx, "set", nameOfSummary(b.Slot), summaryOf(b.Slot, b.At, ids), "px", milliseconds(extraPendingTTL))
+	pipe.Do(ctx, "set", nameOfSummary(b.Slot), summaryOf(b.Slot, b.At, written), "px", milliseconds(extraPendingTTL))
 }
 
 // IsWholeClaim reports whether the store has a summary which shows that exactly these ids were claimed for c's slot, in
 // this order.
-func (s *backend) IsWholeClaim(ctx context.Context, c *keys.Claim, ids []keys.Key) (bool, error) {
+func (s *backend) IsWholeClaim(ctx context.Context, c *ids.Claim, written []ids.ID) (bool, error) {
 	if err := s.down.Load(); err != nil {
 		return false, *err
 	}
@@ -59,5 +59,5 @@ func (s *backend) IsWholeClaim(ctx context.Context, c *keys.Claim, ids []keys.Ke
 	if err := s.send(ctx, nil, func(pipe redis.Pipeliner) { pipe.Process(ctx, response) }); err != nil {
 		return false, err
 	}
-	return response.Val() == summaryOf(c.Slot, c.At, ids), nil
+	return response.Val() == summaryOf(c.Slot, c.At, written), nil
 }

@@ -3,7 +3,7 @@ package redisstore
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
@@ -14,7 +14,7 @@ func TestSummary(t *testing.T) {
 	owner, other := open(t, nil, server.Addr), open(t, nil, server.Addr)
 	owner.store(t, 9, "s", 40)
 	plain, withRepeat, withoutID, withRead := batch(1, "abc"), batch(2, "dse"), batch(3, "fg"), batch(4, "h")
-	withoutID.Records[1].Key = keys.Key{}
+	withoutID.Records[1].ID = ids.ID{}
 	plain.LeavesSummary, withRepeat.LeavesSummary, withoutID.LeavesSummary = true, true, true
 	if err := owner.Claim(t.Context(), []*Batch{plain, withRepeat, withoutID, withRead}); err != nil {
 		t.Fatal(err)
@@ -38,11 +38,11 @@ func TestSummary(t *testing.T) {
 		{"a record without an id is", withoutID, "f", false},
 		{"a user with READ leaves no summary", withRead, "h", false},
 	} {
-		var ids []keys.Key
+		var written []ids.ID
 		for _, r := range batch(0, c.retry).Records {
-			ids = append(ids, r.Key)
+			written = append(written, r.ID)
 		}
-		got, err := other.IsWholeClaim(t.Context(), &keys.Claim{Slot: c.first.Slot, At: c.first.At}, ids)
+		got, err := other.IsWholeClaim(t.Context(), &ids.Claim{Slot: c.first.Slot, At: c.first.At}, written)
 		if got != c.want || err != nil {
 			t.Errorf("%s: %v, %v", c.name, got, err)
 		}

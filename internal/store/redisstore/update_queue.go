@@ -59,7 +59,7 @@ func (s *backend) confirmed() uint64 {
 	return number
 }
 
-// sizeOf returns how many ids and marks some updates have.
+// sizeOf returns how many ids and barriers some updates have.
 func sizeOf(some []*update) (size int) {
 	for _, u := range some {
 		size += len(u.names)

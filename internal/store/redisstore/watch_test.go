@@ -105,7 +105,7 @@ func TestOneFailureForAllOldConnections(t *testing.T) {
 	}
 }
 
-// The store loses keys, and neither restarts nor closes a connection. Those who have stored keys put
+// The store loses ids, and neither restarts nor closes a connection. Those who have stored ids put
 // them back. All others notice the loss, too.
 func TestLossWithoutARestart(t *testing.T) {
 	t.Parallel()
@@ -139,7 +139,7 @@ func withoutIdentity(t *testing.T, server *redis.Server) string {
 }
 
 // A server without a run id crashes, and loses only what it was told since the last look.
-func TestLossOfTheNewestKeys(t *testing.T) {
+func TestLossOfTheNewestIDs(t *testing.T) {
 	t.Parallel()
 	server, earlier := redis.Start(t), t.TempDir()
 	s := byHand(t, nil, withoutIdentity(t, server))
@@ -178,8 +178,8 @@ func TestRestartWithoutLoss(t *testing.T) {
 	}
 }
 
-// A new master refuses writes until it has a replica. It gets the keys when it takes them.
-func TestKeysGoBackWhenWritesAreAccepted(t *testing.T) {
+// A new master refuses writes until it has a replica. It gets the ids when it takes them.
+func TestIDsGoBackWhenWritesAreAccepted(t *testing.T) {
 	t.Parallel()
 	var master atomic.Pointer[redis.Server]
 	old, next := redis.Start(t), redis.Start(t, "--min-replicas-to-write", "1")
@@ -196,7 +196,7 @@ func TestKeysGoBackWhenWritesAreAccepted(t *testing.T) {
 	await(t, "the keys are back", func() bool { s.checkHealth(t.Context()); return s.Stats().Lost == 3 })
 }
 
-// During a planned change of a cluster, a node may send the mark on to another. Claims follow such
+// During a planned change of a cluster, a node may send the heartbeat on to another. Claims follow such
 // redirections, so the store is not down. Nor is it if a service does not tell about replication.
 func TestWatchIsRedirected(t *testing.T) {
 	t.Parallel()

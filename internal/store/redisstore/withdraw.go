@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // A claim whose answer is lost may have reached the store in part. Its retry would find some ids pending and others
@@ -36,11 +36,11 @@ func (s *backend) withdrawUnanswered(ctx context.Context) error {
 
 	counts := make([]*WriterCount, len(batches))
 	for n, b := range batches {
-		counts[n] = &WriterCount{Slot: b.Slot, Window: b.Window, Change: func(w keys.Writers) keys.Writers { return w.Leave().Close() }}
+		counts[n] = &WriterCount{Slot: b.Slot, Window: b.Window, Change: func(w ids.Writers) ids.Writers { return w.Leave().Close() }}
 	}
 	err := s.swapWriters(ctx, counts)
 	for n, b := range batches {
-		if counts[n].Result == keys.Closed {
+		if counts[n].Result == ids.Closed {
 			s.Free(b)
 		}
 	}

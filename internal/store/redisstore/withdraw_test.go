@@ -3,7 +3,7 @@ package redisstore
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/wait"
 )
@@ -14,7 +14,7 @@ func TestUnansweredClaimIsWithdrawn(t *testing.T) {
 	s, other := open(t, nil, addr), open(t, nil, addr)
 	alone, withRival, forwarded := s.insist(t, 1, "a"), s.insist(t, 2, "b"), s.insist(t, 3, "c")
 	expect(t, "before", other.claim(t, 4, "abc"), "#1", "#2", "#3")
-	join := &WriterCount{Slot: withRival.Slot, Change: func(w keys.Writers) keys.Writers { return w.Join(false) }}
+	join := &WriterCount{Slot: withRival.Slot, Change: func(w ids.Writers) ids.Writers { return w.Join(false) }}
 	if err := other.CountWriters(t.Context(), []*WriterCount{join}); err != nil {
 		t.Fatal(err)
 	}

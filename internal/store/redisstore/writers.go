@@ -8,24 +8,24 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
-// nameOfSlot returns the name under which the store holds the keys.Writers of a slot, as a decimal
+// nameOfSlot returns the name under which the store holds the ids.Writers of a slot, as a decimal
 // number. It is longer than the name of any id.
 // The entry lives as long as a pending id: a day longer than the window.
-func nameOfSlot(slot keys.Slot) string {
+func nameOfSlot(slot ids.Slot) string {
 	return fmt.Sprintf("%sslot:%x:%d:%d:%d:%d", prefix, slot.Topic, slot.Partition, slot.ProducerID, slot.Epoch, slot.First)
 }
 
 // WriterCount is a change of the writers of a slot.
 type WriterCount struct {
-	Slot   keys.Slot
+	Slot   ids.Slot
 	Window time.Duration // as in Batch
-	Change func(keys.Writers) keys.Writers
-	Result keys.Writers // set once the change is made
+	Change func(ids.Writers) ids.Writers
+	Result ids.Writers // set once the change is made
 
-	expected keys.Writers
+	expected ids.Writers
 }
 
 // CountWriters makes each change in one step. They share their round trips. If it fails, each is made once or not at
@@ -40,14 +40,14 @@ func (s *backend) CountWriters(ctx context.Context, counts []*WriterCount) error
 // swapWriters is CountWriters, also while the store counts as down.
 func (s *backend) swapWriters(ctx context.Context, counts []*WriterCount) error {
 	for _, c := range counts {
-		c.expected = keys.OnlyOwner
+		c.expected = ids.OnlyOwner
 	}
 	for len(counts) > 0 {
 		responses := make([]noRetry, len(counts))
 		err := s.send(ctx, nil, func(pipe redis.Pipeliner) {
 			for n, c := range counts {
 				ttl := s.window(c.Window) + extraPendingTTL
-				responses[n] = noRetry{redis.NewStatusCmd(ctx, "eval", swap, 1, nameOfSlot(c.Slot), int(c.expected), int(c.Change(c.expected)), ttl.Milliseconds(), int(keys.OnlyOwner))}
+				responses[n] = noRetry{redis.NewStatusCmd(ctx, "eval", swap, 1, nameOfSlot(c.Slot), int(c.expected), int(c.Change(c.expected)), ttl.Milliseconds(), int(ids.OnlyOwner))}
 				pipe.Process(ctx, responses[n])
 			}
 		})
@@ -61,10 +61,10 @@ func (s *backend) swapWriters(ctx context.Context, counts []*WriterCount) error 
 			case err != nil:
 				s.errors.Add(1)
 				return fmt.Errorf("the shared store holds %q for a slot, which another version of Oncegate may have written", responses[n].Val())
-			case keys.Writers(was) == c.expected:
+			case ids.Writers(was) == c.expected:
 				c.Result = c.Change(c.expected)
 			default:
-				c.expected = keys.Writers(was)
+				c.expected = ids.Writers(was)
 				unchanged = append(unchanged, c)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/socket/peer"
-	"github.com/oncegate/oncegate/proxy/produce/clock"
+	"github.com/oncegate/oncegate/proxy/step/clock"
 )
 
 // The receive buffer of a client's connection is as small as a broker's, so that no backlog builds up

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/oncegate/oncegate/internal/socket/peer"
-	"github.com/oncegate/oncegate/proxy/produce/clock"
+	"github.com/oncegate/oncegate/proxy/step/clock"
 )
 
 func TestReceiveBufferGrowsOnlyWhileFast(t *testing.T) {

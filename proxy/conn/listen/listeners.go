@@ -19,7 +19,7 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/conn/endpoint"
 	"github.com/oncegate/oncegate/proxy/conn/liveness"
-	"github.com/oncegate/oncegate/proxy/produce/clock"
+	"github.com/oncegate/oncegate/proxy/step/clock"
 	"github.com/oncegate/oncegate/upstream"
 )
 

@@ -54,7 +54,7 @@ func TestAllocatesNothing_NoRace(t *testing.T) {
 			r := NewRigBefore(t, nil, []string{broker.Addr()}, func(cfg *proxy.Config) {
 				if cfg.MemoryBudget = 64 << 20; c.observe {
 					ByContent(cfg)
-					cfg.Keys.Rules[0].Observe = true
+					cfg.IDs.Rules[0].Observe = true
 				}
 				if c.journal {
 					j, err := journal.Open(journal.Config{Dir: t.TempDir(), Size: cfg.MemoryBudget, Log: zap.NewNop()})

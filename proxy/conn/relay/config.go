@@ -20,7 +20,7 @@ import (
 	"github.com/oncegate/oncegate/proxy/conn/listen"
 	"github.com/oncegate/oncegate/proxy/conn/login"
 	"github.com/oncegate/oncegate/proxy/produce"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // Config is what all sessions share. The settings are those of proxy.Config.

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // conn implements step.Conn, writer.Conn and login.Client for a session. Those interfaces explain the methods.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/proxy/conn/relay/pacing"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // pacer holds back the errors of a former leader while further ones wait behind other responses; proxy/conn/relay/pacing explains

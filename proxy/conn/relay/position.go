@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncegate/oncegate/internal/socket/peer"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // position says how far the request goroutine has come in the client's bytes. Any goroutine may use it.

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/conn/intake"
 	"github.com/oncegate/oncegate/proxy/produce"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // handling says what the session does with the response to a request.

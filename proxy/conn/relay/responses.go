@@ -12,7 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // responseReader is the half of a session that reads the broker's responses. Only its own goroutine, the

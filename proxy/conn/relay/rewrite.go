@@ -7,7 +7,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // rewrite changes the addresses or api versions in a broker's response to those that the client may see.

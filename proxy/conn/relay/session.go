@@ -16,8 +16,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/conn/intake"
 	"github.com/oncegate/oncegate/proxy/conn/login"
 	"github.com/oncegate/oncegate/proxy/produce"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/report/stopwatch"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // Session is one client connection and its upstream connection. It has two halves, each a

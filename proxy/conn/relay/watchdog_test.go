@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/socket/peer"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // A session is counted before it begins to read. It is not idle in between, however long the proxy

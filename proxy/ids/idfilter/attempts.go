@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 // Before a slow store, a client times out, and sends its batches again over a new connection. The old one still has them. If
@@ -19,7 +19,7 @@ const maxWriteWait = 2 * time.Second
 
 // attempt is a job for which others may wait.
 type attempt struct {
-	ids     []keys.Key // the first of each part
+	ids     []ids.ID // the first of each part
 	began   time.Time
 	claimed chan struct{} // closed after its first lookup
 	until   time.Time     // how long others wait after that
@@ -29,19 +29,19 @@ type attempt struct {
 // attempts has those of all connections.
 type attempts struct {
 	mu   sync.Mutex
-	byID map[keys.Key]*attempt
+	byID map[ids.ID]*attempt
 }
 
 // beginAttempt returns nil if the job may claim its ids. Otherwise it returns the attempt for which it has to wait. A job that
 // waits has no attempt, so nobody waits in a circle.
 func (j *job) beginAttempt() (other *attempt) {
-	if j.attempt != nil || !j.store.IsShared() || len(j.kb.Records) < minAttempt {
+	if j.attempt != nil || !j.store.IsShared() || len(j.batch.Records) < minAttempt {
 		return nil
 	}
 	own := &attempt{began: time.Now(), claimed: make(chan struct{}), done: j.done}
 	for _, part := range j.w.Parts {
-		if all := idsOf(part).Records; len(all) > 0 && !hasNoKey(all[0]) {
-			own.ids = append(own.ids, all[0].Key)
+		if all := idsOf(part).Records; len(all) > 0 && !hasNoID(all[0]) {
+			own.ids = append(own.ids, all[0].ID)
 		}
 	}
 	all := &j.cfg.attempts
@@ -53,7 +53,7 @@ func (j *job) beginAttempt() (other *attempt) {
 		}
 	}
 	if all.byID == nil {
-		all.byID = make(map[keys.Key]*attempt)
+		all.byID = make(map[ids.ID]*attempt)
 	}
 	for _, id := range own.ids {
 		all.byID[id] = own

@@ -25,7 +25,7 @@ type comparedSoFar struct {
 }
 
 // noticeUnseenParts gives a notice while none of a topic's records has had one of the compared parts. got was read with id.
-func (rep *reporter) noticeUnseenParts(id *records.Identity, got *records.Keyed) {
+func (rep *reporter) noticeUnseenParts(id *records.Identity, got *records.Identified) {
 	if id.Compare == "" || id.Compare == identity.Content || got.Declared == 0 {
 		return
 	}
@@ -37,7 +37,7 @@ func (rep *reporter) noticeUnseenParts(id *records.Identity, got *records.Keyed)
 	soFar := entry.(*comparedSoFar)
 	found := identity.PartSet(soFar.found.Or(uint32(got.Compared))) | got.Compared
 	count := soFar.records.Add(int64(got.Declared))
-	parts, _ := identity.Of(id.Compare) // ReadKeys has parsed it
+	parts, _ := identity.Of(id.Compare) // ReadIDs has parsed it
 	if unseen := parts.Without(found); len(unseen) > 0 && count >= minComparedRecords {
 		n := notices.Notice{Kind: notice.ComparedPartUnseen}
 		n.Topic, n.Detail = id.Topic, strings.Join(unseen, ", ")

@@ -21,24 +21,26 @@ func (j *job) mayWait() bool {
 }
 
 // prefersError reports whether the job would rather fail than be checked against a part of the ids. With acks=0, an error is a loss.
-func (j *job) prefersError() bool { return !j.usesAcks0() && !j.cfg.Keys.Forward }
+func (j *job) prefersError() bool { return !j.usesAcks0() && !j.cfg.IDs.Forward }
 
 // heeds reports whether the job waits for one of these reasons.
 func (j *job) heeds(wait refill.Wait) bool {
 	return wait.Briefly && j.mayWait() || wait.ForLost && j.prefersError()
 }
 
-func (j *job) mustWait() bool { return j.kb.Rule != withoutIDs && j.heeds(j.cfg.Keys.WaitOf(j.kb)) }
+func (j *job) mustWait() bool {
+	return j.batch.Rule != withoutIDs && j.heeds(j.cfg.IDs.WaitOf(j.batch))
+}
 
 // awaitIDs returns when the job may look its ids up.
 func (j *job) awaitIDs() error {
 	isStalled := false
-	for pause := firstPoll; j.kb.Rule != withoutIDs; pause = min(2*pause, longestPoll) {
-		wait := j.cfg.Keys.WaitOf(j.kb)
+	for pause := firstPoll; j.batch.Rule != withoutIDs; pause = min(2*pause, longestPoll) {
+		wait := j.cfg.IDs.WaitOf(j.batch)
 		if !j.heeds(wait) {
 			break
 		}
-		if j.prefersError() && hold.EndsFillingWait(j.held(), j.cfg.Keys.StoreOutage(), wait.ForLost) {
+		if j.prefersError() && hold.EndsFillingWait(j.held(), j.cfg.IDs.StoreOutage(), wait.ForLost) {
 			j.keepBacklogBehind()
 			return errLateForIDs
 		}
@@ -64,12 +66,12 @@ func (j *job) beginWait() {
 
 // dropStaleLookup undoes a lookup whose answers may lack ids.
 func (j *job) dropStaleLookup() {
-	if j.kb.Rule == withoutIDs {
+	if j.batch.Rule == withoutIDs {
 		return
 	}
-	if wait, isStale := j.cfg.Keys.WaitAfterLookup(j.kb); j.heeds(wait) || isStale && (j.mayWait() || j.prefersError()) {
+	if wait, isStale := j.cfg.IDs.WaitAfterLookup(j.batch); j.heeds(wait) || isStale && (j.mayWait() || j.prefersError()) {
 		j.beginWait()
-		j.store.Release(j.client.Ctx, j.kb)
-		j.kb.LookedUp = false
+		j.store.Release(j.client.Ctx, j.batch)
+		j.batch.LookedUp = false
 	}
 }

@@ -1,12 +1,12 @@
 // Package idfilter is the filter for topics that have a rule. It says which records are new, stored, or pending in an
-// older slot. The writer sends them. The core that decides is dedup/keys.
+// older slot. The writer sends them. The core that decides is dedup/ids.
 //
 // When a request arrives, Step chooses the rule for each batch (rules.go), and reads its ids (read.go). The batch then
 // waits in its partition's writer. When it leaves that queue, Step.Filter joins it with the others that have waited
 // (job.go), and decides on them in turns (turns.go). Nearly all batches need one turn. Then each of the client's batches
 // gets its result (results.go).
 //
-// Three terms come from dedup/keys. An id is claimed for a slot before its record is written. It is pending until
+// Three terms come from dedup/ids. An id is claimed for a slot before its record is written. It is pending until
 // Oncegate knows what the slot holds. A verdict is the core's decision on which records of a batch go into which
 // slot.
 package idfilter
@@ -20,17 +20,18 @@ import (
 	"github.com/IBM/sarama"
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/ids/passthrough"
-	"github.com/oncegate/oncegate/proxy/produce/ask"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/report/notices"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/ask"
 	"github.com/oncegate/oncegate/proxy/track/windows"
 	"github.com/oncegate/oncegate/proxy/writer"
 )
@@ -38,7 +39,7 @@ import (
 // Config holds what the steps of all connections share.
 type Config struct {
 	*step.Common
-	Keys    *idtable.Keys // nil if no topic has a rule
+	IDs     *idtable.Table // nil if no topic has a rule
 	Windows *windows.Table
 
 	loggedRejected      notices.Once // by topic
@@ -77,12 +78,12 @@ type Step struct {
 	view          *step.View // the request that is being decided on
 	ask           *ask.Broker
 	rules         ruleChooser
-	policyRefused map[[16]byte]bool // the topics whose cleanup.policy the client's own user may not see
+	policyRefused map[kafkaid.TopicID]bool // the topics whose cleanup.policy the client's own user may not see
 
 	wasRefused atomic.Bool // see mustRefuseBehind
 	jobCount   atomic.Uint64
 	mu         sync.Mutex
-	slotOwners map[keys.Slot]*job // the running jobs, by the slots that they have reserved
+	slotOwners map[ids.Slot]*job // the running jobs, by the slots that they have reserved
 	refusing   refusing
 	askedEnds  recent.Map[uint32, uint32] // see neighbours; by the topic's handle
 }
@@ -90,26 +91,26 @@ type Step struct {
 // Init prepares s for a client.
 func (s *Step) Init(cfg *Config, client *step.Client, view *step.View, broker *ask.Broker, writers *writer.Set, receipts Receipts) {
 	s.cfg, s.client, s.view, s.ask, s.writers, s.receipts = cfg, client, view, broker, writers, receipts
-	if cfg.Keys != nil {
-		s.store = cfg.Keys.KeyStore()
+	if cfg.IDs != nil {
+		s.store = cfg.IDs.Claims()
 	}
 	s.askedEnds.Min = ask.MaxConfirmed
-	s.login.Init(cfg.Keys, client, view, broker)
+	s.login.Init(cfg.IDs, client, view, broker)
 	s.rules = ruleChooser{cfg: cfg, client: client, view: view}
 	s.report = reporter{cfg: cfg, client: client}
 }
 
 // HasRule reports whether a batch is expected to have an enforced rule. It does not wait.
 func (s *Step) HasRule(part *wire.ProducePartition) bool {
-	return s.cfg.Keys != nil && s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID)).rule != nil
+	return s.cfg.IDs != nil && s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID)).rule != nil
 }
 
 // ChooseRules sets the Rule of each batch that has an enforced one. It may refuse a batch. It fails only if the
 // connection has ended.
 func (s *Step) ChooseRules(p *step.Request) error {
-	for i := 0; s.cfg.Keys != nil && i < len(s.view.Partitions); i++ {
-		part, b := &s.view.Partitions[i], &p.Batches[i]
-		if part.Problem != wire.BatchOK || part.Batch.Control() || b.Disposition != step.Untracked {
+	for i := 0; s.cfg.IDs != nil && i < len(s.view.Partitions); i++ {
+		part, state := &s.view.Partitions[i], &p.Batches[i]
+		if part.Problem != wire.BatchOK || part.Batch.Control() || state.Disposition != step.Untracked {
 			continue // the batch is invalid, so the broker will refuse it; or an earlier step has answered it
 		}
 		if code := s.learnName(part); code != wire.None { // the topic may have a rule
@@ -121,14 +122,14 @@ func (s *Step) ChooseRules(p *step.Request) error {
 		case err != nil:
 			return err
 		case chosen.rule == nil:
-			s.rules.noteRule(part, b, nil)
-			if s.cfg.Keys.RulesChanged() || s.rules.topicRule(part.Topic, part.TopicID) != nil { // another Oncegate may enforce one
+			s.rules.noteRule(part, state, nil)
+			if s.cfg.IDs.RulesChanged() || s.rules.topicRule(part.Topic, part.TopicID) != nil { // another Oncegate may enforce one
 				s.report.noteUnchecked(part.Topic, part.TopicID)
 			}
 		case part.Batch.Transactional(): // a record of a transaction that is aborted was never stored
 			s.report.skipRule(part, notice.ClientInTransaction)
 		default:
-			b.Rule, b.WasStamped = chosen.rule, chosen.producerWasStamped
+			state.Rule, state.WasStamped = chosen.rule, chosen.producerWasStamped
 		}
 	}
 	return nil
@@ -141,41 +142,41 @@ func (s *Step) ChooseRules(p *step.Request) error {
 // slot later, whoever sends it.
 func (s *Step) ReadIDs(p *step.Request) error {
 	for i := range p.Batches {
-		part, b := &s.view.Partitions[i], &p.Batches[i]
-		rule := b.Rule
+		part, state := &s.view.Partitions[i], &p.Batches[i]
+		rule := state.Rule
 		if rule == nil {
 			continue
 		}
-		if b.Disposition != step.Untracked { // an earlier step has answered it, perhaps with an error
+		if state.Disposition != step.Untracked { // an earlier step has answered it, perhaps with an error
 			s.recordSequence(part, rule)
-			s.rules.noteRule(part, b, rule)
+			s.rules.noteRule(part, state, rule)
 			continue
 		}
-		kb, err := s.admit(p, i, rule)
-		if kb == nil && err == nil && b.Disposition == step.Untracked && b.WasStamped { // the broker lacks the client's sequence numbers
-			kb, err = s.admit(p, i, withoutIDs)
+		batch, err := s.admit(p, i, rule)
+		if batch == nil && err == nil && state.Disposition == step.Untracked && state.WasStamped { // the broker lacks the client's sequence numbers
+			batch, err = s.admit(p, i, withoutIDs)
 		}
 		switch {
 		case s.client.Ctx.Err() != nil:
 			return s.client.Ctx.Err()
 		case errors.Is(err, ask.Forbidden): // it must not change a producer's state, since it could name another client's producer id
-			b.RespondLocally(step.Failure(wire.TopicAuthorizationFailed))
+			state.RespondLocally(step.Failure(wire.TopicAuthorizationFailed))
 		case err != nil:
 			s.refuse(p, i, s.refusalCode(s.codeFor(err, s.report.topicOf(part)), isIdempotent(part)))
-		case kb == nil && b.Disposition == step.Local:
+		case batch == nil && state.Disposition == step.Local:
 			s.recordSequence(part, rule)
-		case kb != nil:
-			s.meetProducer(kb)
+		case batch != nil:
+			s.meetProducer(batch)
 		}
-		if kb != nil && p.Acks0 { // each time, so that the notice lasts as long as its cause
+		if batch != nil && p.Acks0 { // each time, so that the notice lasts as long as its cause
 			s.client.NoticeOnce(notices.Notice{Kind: notice.Acks0IsWeaker})
 		}
-		if kb == nil || err != nil {
-			b.Rule = nil
+		if batch == nil || err != nil {
+			state.Rule = nil
 		} else {
-			p.Stamps[i].Keyed = kb
+			p.Stamps[i].IDs = batch
 		}
-		s.rules.noteRule(part, b, rule)
+		s.rules.noteRule(part, state, rule)
 	}
 	return nil
 }
@@ -183,12 +184,12 @@ func (s *Step) ReadIDs(p *step.Request) error {
 // refuse gives batch i an error. It records the batch's sequence numbers, so that the later batches of its producer
 // fail, too. A client with acks=0 would not retry, so its batch is left to the later steps instead.
 func (s *Step) refuse(p *step.Request, i int, code int16) {
-	part, b := &s.view.Partitions[i], &p.Batches[i]
+	part, state := &s.view.Partitions[i], &p.Batches[i]
 	switch {
 	case !p.Acks0:
-		b.RespondLocally(step.Failure(code))
-		s.recordSequence(part, b.Rule)
-	case b.Rule != nil:
+		state.RespondLocally(step.Failure(code))
+		s.recordSequence(part, state.Rule)
+	case state.Rule != nil:
 		s.report.countUnchecked(s.report.topicOf(part), int(part.Batch.RecordCount))
 	}
 }
@@ -220,7 +221,7 @@ const (
 // Memory returns how many bytes the request's ids need, and the jobs of its batches. The request's size does not show that: a few
 // compressed kilobytes can hold many thousand records.
 func (s *Step) Memory() (ofIDs, ofJobs int64) {
-	if s.cfg.Keys == nil {
+	if s.cfg.IDs == nil {
 		return 0, 0
 	}
 	var rule *idtable.Rule
@@ -245,7 +246,7 @@ func (s *Step) Memory() (ofIDs, ofJobs int64) {
 // NoticeForwarded gives a notice that says why the rules are not applied to a batch with acks=0 that is forwarded
 // unchanged.
 func (s *Step) NoticeForwarded(part *wire.ProducePartition, tooLarge bool) {
-	if s.cfg.Keys == nil {
+	if s.cfg.IDs == nil {
 		return
 	}
 	switch rule := s.rules.topicRule(part.Topic, part.TopicID); {

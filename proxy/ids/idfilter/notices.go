@@ -2,13 +2,14 @@ package idfilter
 
 import (
 	"github.com/oncegate/oncegate/internal/ids/identity"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/report/notices"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // reporter updates the metrics and the status page for one connection, and gives its notices. It decides nothing.
@@ -84,23 +85,23 @@ func (rep *reporter) noticeRule(topic string, why *notice.Kind) {
 
 // skipRule counts the records of a batch that is stored without a check of its ids, and gives the notice that says why.
 func (rep *reporter) skipRule(part *wire.ProducePartition, why *notice.Kind) {
-	rep.cfg.Stats.Keyless.Add(uint64(max(0, part.Batch.RecordCount)))
+	rep.cfg.Stats.WithoutID.Add(uint64(max(0, part.Batch.RecordCount)))
 	rep.noteUnchecked(part.Topic, part.TopicID)
 	rep.noticeRule(rep.topicOf(part), why)
 }
 
 // countUnchecked counts records with acks=0 that are written although their ids can't be checked now.
 func (rep *reporter) countUnchecked(topic string, count int) {
-	rep.cfg.Stats.KeysUnchecked.Add(uint64(max(0, count)))
-	rep.noteUnchecked([]byte(topic), [16]byte{})
+	rep.cfg.Stats.IDsUnchecked.Add(uint64(max(0, count)))
+	rep.noteUnchecked([]byte(topic), kafkaid.NoTopicID)
 	rep.noticeRule(topic, notice.Acks0Unchecked)
 }
 
 // noteLacking counts the records of a batch that have no id, under an enforced rule.
-func (rep *reporter) noteLacking(part *wire.ProducePartition, kb *idtable.Batch) {
-	if !kb.IsUnreadable {
-		rep.cfg.Stats.Keyless.Add(uint64(len(kb.WithoutID)))
-		rep.noticeLacking(part, kb.Rule, kb.WithoutID)
+func (rep *reporter) noteLacking(part *wire.ProducePartition, batch *idtable.Batch) {
+	if !batch.IsUnreadable {
+		rep.cfg.Stats.WithoutID.Add(uint64(len(batch.WithoutID)))
+		rep.noticeLacking(part, batch.Rule, batch.WithoutID)
 	}
 }
 

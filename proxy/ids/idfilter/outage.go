@@ -20,21 +20,21 @@ func (j *job) outlastOutage(failure error) error {
 	j.storeFailures++
 	isFull := errors.Is(failure, idtable.ErrMemoryFull)
 	if isFull {
-		j.report.noticeRule(j.kb.Topic, notice.IDsAreFull)
+		j.report.noticeRule(j.batch.Topic, notice.IDsAreFull)
 	}
 	// With acks=0 or Forward, the user has chosen not to wait. A full memory may stay so for hours.
-	if isFull || j.usesAcks0() || j.cfg.Keys.Forward || !j.awaitReturn() {
+	if isFull || j.usesAcks0() || j.cfg.IDs.Forward || !j.awaitReturn() {
 		j.wasRefused.Store(true)
 		return failure
 	}
 	// The store may have lost its claims, and other Oncegates may have stored the ids meanwhile. So they are looked up again.
 	// If the lookup itself has failed, the store has withdrawn it, and reserveSlot takes a new slot.
-	if j.kb.LookedUp {
-		j.store.Release(j.client.Ctx, j.kb)
+	if j.batch.LookedUp {
+		j.store.Release(j.client.Ctx, j.batch)
 		if j.hasReplays {
-			j.store.NextTurn(j.kb, true)
+			j.store.NextTurn(j.batch, true)
 		}
-		j.kb.LookedUp = false
+		j.batch.LookedUp = false
 	}
 	j.waitsSince = time.Time{} // the ids that the store has lost are read only from now on
 	return nil
@@ -47,7 +47,7 @@ func (j *job) awaitReturn() bool {
 	defer j.awaitStore()()
 	defer j.w.Stall()()
 	for pause := firstPoll; ; pause = min(2*pause, longestPoll) {
-		switch hold.AfterFailure(j.held(), j.cfg.Keys.StoreOutage()) {
+		switch hold.AfterFailure(j.held(), j.cfg.IDs.StoreOutage()) {
 		case hold.TryAgain:
 			return true
 		case hold.Fail:
@@ -62,7 +62,7 @@ func (j *job) awaitReturn() bool {
 
 // keepBacklogBehind is called before a job that has waited gets its error. No later batch of the client may overtake its retry.
 func (j *job) keepBacklogBehind() {
-	if hold.EndsConnection(j.held(), j.cfg.Keys.StoreOutage()) && j.w.Seal() {
+	if hold.EndsConnection(j.held(), j.cfg.IDs.StoreOutage()) && j.w.Seal() {
 		j.client.Conn.StopReading()
 	}
 }
@@ -73,7 +73,7 @@ func (j *job) held() hold.Batch {
 		Age:            j.cfg.Clock.Now() - j.w.Parts[0].Request.Since,
 		Limit:          int64(j.cfg.GiveUp),
 		Failures:       j.storeFailures,
-		IsIdempotent:   j.kb.Producer.ID >= 0,
+		IsIdempotent:   j.batch.Producer.ID >= 0,
 		HasLeft:        j.client.Disconnected.Load(),
 		IsShuttingDown: j.cfg.Draining.Load(),
 	}
@@ -90,6 +90,6 @@ func (s *Step) mustRefuseBehind() bool {
 	if !s.wasRefused.Load() {
 		return false
 	}
-	stats := s.cfg.Keys.Stats()
+	stats := s.cfg.IDs.Stats()
 	return stats.StoreDown || stats.MemoryFill >= 1
 }

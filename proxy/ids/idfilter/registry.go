@@ -39,18 +39,18 @@ const (
 
 // readObservedIDs returns the ids of a stored batch whose rule only observes. If the registry does not answer, it
 // counts the records as unchecked, and ok is false.
-func (rep *reporter) readObservedIDs(part *wire.ProducePartition, decoded *records.Batch, id *records.Identity) (got records.Keyed, ok bool) {
-	got, err := decoded.ReadKeys(idtable.NoWait, id)
+func (rep *reporter) readObservedIDs(part *wire.ProducePartition, decoded *records.Batch, id *records.Identity) (got records.Identified, ok bool) {
+	got, err := decoded.ReadIDs(idtable.NoWait, id)
 	if errors.Is(err, context.Canceled) && rep.cfg.Clock.Now() >= rep.cfg.registry.pausedUntil.Load() {
 		ctx, cancel := context.WithTimeout(rep.client.Ctx, observeTimeout)
 		defer cancel()
-		got, err = decoded.ReadKeys(ctx, id)
+		got, err = decoded.ReadIDs(ctx, id)
 		if ctx.Err() == context.DeadlineExceeded {
 			rep.cfg.registry.pausedUntil.Store(rep.cfg.Clock.Now() + int64(observePause))
 		}
 	}
 	if err != nil {
-		rep.cfg.Stats.KeysUnchecked.Add(uint64(part.Batch.RecordCount))
+		rep.cfg.Stats.IDsUnchecked.Add(uint64(part.Batch.RecordCount))
 		rep.noticeNoSchema(rep.topicOf(part), err)
 	}
 	return got, err == nil

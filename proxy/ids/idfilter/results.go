@@ -12,9 +12,9 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/ask"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/ask"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 	"github.com/oncegate/oncegate/proxy/writer"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
@@ -33,9 +33,9 @@ type share struct {
 func (j *job) shares() iter.Seq2[int, share] {
 	return func(yield func(int, share) bool) {
 		var sh share
-		write := j.kb.Verdict.Write
+		write := j.batch.Verdict.Write
 		for n, part := range j.w.Parts {
-			sh = share{Part: part, first: sh.end, end: sh.end + int(j.kb.Parts[n]), rank: sh.rank + len(sh.write)}
+			sh = share{Part: part, first: sh.end, end: sh.end + int(j.batch.Parts[n]), rank: sh.rank + len(sh.write)}
 			count, _ := slices.BinarySearch(write[sh.rank:], sh.end)
 			sh.write = write[sh.rank:][:count]
 			if !yield(n, sh) {
@@ -48,8 +48,8 @@ func (j *job) shares() iter.Seq2[int, share] {
 // enterSlot is called before the last turn's write. Only a receipt can recognise the retry of a value without an id. If the
 // batch has one, all its parts get receipts. Otherwise a tombstone would be stored again, and the values after it, too.
 func (j *job) enterSlot() {
-	kb, slot := j.kb, j.kb.Verdict.Claim.Slot
-	if kb.Producer.ID >= 0 || j.usesAcks0() || !j.writesValueWithoutID() {
+	batch, slot := j.batch, j.batch.Verdict.Claim.Slot
+	if batch.Producer.ID >= 0 || j.usesAcks0() || !j.writesValueWithoutID() {
 		return
 	}
 	for _, sh := range j.shares() {
@@ -81,21 +81,21 @@ func (j *job) leaveSlot() {
 
 // succeed gives each part its success. All records are stored.
 func (j *job) succeed() {
-	k, kb := j.cfg.Keys, j.kb
-	k.NoteClientSuccess(kb)
-	isWritten := make([]bool, len(kb.Records))
+	table, batch := j.cfg.IDs, j.batch
+	table.Finish(batch)
+	isWritten := make([]bool, len(batch.Records))
 	copy(isWritten, j.ownRecords)
-	for _, i := range kb.Verdict.Write {
+	for _, i := range batch.Verdict.Write {
 		isWritten[i] = true
 	}
-	j.report.countAcknowledged(kb)
-	j.report.countSkipped(kb, isWritten)
+	j.report.countAcknowledged(batch)
+	j.report.countSkipped(batch, isWritten)
 	writtenAt := int64(step.UnknownOffset)
 	if j.written != nil {
 		writtenAt = j.written.offset
-		j.report.countWritten(kb, j.last.Resent, j.foundFull)
+		j.report.countWritten(batch, j.last.Resent, j.foundFull)
 	}
-	offsets, isConflict := kb.PartOffsets(k, writtenAt), j.conflicts()
+	offsets, isConflict := batch.PartOffsets(table, writtenAt), j.conflicts()
 	for n, sh := range j.shares() {
 		if isConflict != nil && slices.Contains(isConflict[sh.first:sh.end], true) { // another message lies at that offset
 			offsets[n] = step.UnknownOffset
@@ -117,19 +117,19 @@ func (j *job) succeed() {
 		}
 		sh.Result = r
 	}
-	j.report.countDeleted(kb, isWritten) // only now, since repeatedSuccess may have learnt where the log starts
+	j.report.countDeleted(batch, isWritten) // only now, since repeatedSuccess may have learnt where the log starts
 }
 
 // conflicts says of each record whether it is skipped although it may differ from the original that the core has named. It returns
 // nil if none is.
 func (j *job) conflicts() (all []bool) {
-	kb := j.kb
-	for r := range kb.Verdict.Repeats() {
-		if !r.Conflicts && !j.deadLetters.isMarked[r.Index] && kb.LikenessOf(r.Index) != originals.RepeatOfCopy {
+	batch := j.batch
+	for r := range batch.Verdict.Repeats() {
+		if !r.Conflicts && !j.deadLetters.isFlagged[r.Index] && batch.LikenessOf(r.Index) != originals.RepeatOfCopy {
 			continue
 		}
 		if all == nil {
-			all = make([]bool, len(kb.Records))
+			all = make([]bool, len(batch.Records))
 		}
 		all[r.Index] = true
 	}
@@ -155,7 +155,7 @@ func (j *job) repeatedSuccess(offset int64) wire.PartitionResponse {
 	}
 	j.hasAskedLog = true
 	j.w.LeaveRound()
-	log := (&kafkalog.ClientConn{Ask: j.w.Ask}).Reader(j.kb.Topic, at.Index)
+	log := (&kafkalog.ClientConn{Ask: j.w.Ask}).Reader(j.batch.Topic, at.Index)
 	if lacksStart {
 		if start, err := log.Start(j.ctx); err == nil {
 			a.LogStartOffset = start
@@ -177,14 +177,14 @@ func (j *job) refuse(part *writer.Part, a wire.PartitionResponse) {
 // client's parts keep their order, so only the first can be refused. It reports whether any part is to blame.
 func (j *job) blame(refusalOf func(share) *wire.PartitionResponse) (isAny bool) {
 	for n, sh := range j.shares() {
-		if j.kb.Producer.ID >= 0 && isAny {
+		if j.batch.Producer.ID >= 0 && isAny {
 			break
 		}
 		refusal := refusalOf(sh)
 		switch {
 		case refusal == nil:
 			j.limit++
-		case j.kb.Producer.ID >= 0 && n > 0:
+		case j.batch.Producer.ID >= 0 && n > 0:
 			isAny = true
 		default:
 			isAny = true
@@ -197,8 +197,8 @@ func (j *job) blame(refusalOf func(share) *wire.PartitionResponse) (isAny bool) 
 // refuseRecords handles a broker's refusal of the batch's records, or of their topic.
 func (j *job) refuseRecords(a wire.PartitionResponse) {
 	j.isRefused = true
-	a = a.Renumbered(j.kb.Verdict.Write)
-	if j.kb.Verdict.Claim.Slot.Partition != j.w.To.Index {
+	a = a.Renumbered(j.batch.Verdict.Write)
+	if j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index {
 		a.LogStartOffset = step.UnknownOffset
 	}
 	if j.blameCodec(a) {
@@ -288,7 +288,7 @@ func (j *job) failureFor(err error) *wire.PartitionResponse {
 
 // responseFor returns the response that an error stands for.
 func (j *job) responseFor(err error) wire.PartitionResponse {
-	isElsewhere := j.kb != nil && j.kb.Verdict.Claim != nil && j.kb.Verdict.Claim.Slot.Partition != j.w.To.Index
+	isElsewhere := j.batch != nil && j.batch.Verdict.Claim != nil && j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index
 	switch a := j.last.Response; {
 	case err == errRefused && (!isElsewhere || produceerr.OfCode(a.ErrorCode).Final()):
 		return a
@@ -305,8 +305,8 @@ func (j *job) responseFor(err error) wire.PartitionResponse {
 // would promise no more.
 func (j *job) writeUnchecked(isAppended bool) {
 	var stored []bool
-	if j.kb != nil && j.isVerified && !j.kb.Rule.HasLetters() { // a repeat may lack its letter
-		stored = j.cfg.Keys.StoredRecords(j.kb)
+	if j.batch != nil && j.isVerified && !j.batch.Rule.HasLetters() { // a repeat may lack its letter
+		stored = j.cfg.IDs.StoredRecords(j.batch)
 	}
 	for _, part := range j.w.Parts {
 		count := len(idsOf(part).Records)
@@ -323,14 +323,14 @@ func (j *job) writeUnchecked(isAppended bool) {
 		}
 		j.report.countUnchecked(j.w.To.Name, int(part.Header().RecordCount))
 		rest := idsOf(part).Unchecked(part.Batch, int(part.Header().RecordCount))
-		j.markReplays(rest)
-		part.Request.Stamps[part.Index].Keyed, part.Outcome = rest, core.Unstamped
+		j.chooseReplays(rest)
+		part.Request.Stamps[part.Index].IDs, part.Outcome = rest, core.Unstamped
 	}
 }
 
 // subsetOf returns a batch with some records of another.
-func subsetOf(batch []byte, keep func(i int) bool) ([]byte, error) {
-	decoded, err := records.Open(batch)
+func subsetOf(raw []byte, keep func(i int) bool) ([]byte, error) {
+	decoded, err := records.Open(raw)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,7 @@ package idfilter
 import (
 	"slices"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/originals"
 	"github.com/oncegate/oncegate/internal/kafka/records"
@@ -14,49 +14,49 @@ import (
 
 // lookAtSkipped corrects which of the records that the verdict skips are conflicts.
 func (j *job) lookAtSkipped() error {
-	kb, v := j.kb, &j.kb.Verdict
-	if len(v.Write) == len(kb.Records) || kb.Rule == withoutIDs || kb.Identity.HasContent() {
+	batch, v := j.batch, &j.batch.Verdict
+	if len(v.Write) == len(batch.Records) || batch.Rule == withoutIDs || batch.Identity.HasContent() {
 		return nil
 	}
 	var pairs []originals.Pair
-	var written map[keys.Key]int
+	var written map[ids.ID]int
 	for r := range v.Repeats() {
 		// A finished record must not wait for a round trip (finished.go). Its first attempt has had its look.
 		isFinished := j.finished != nil && j.finished[r.Index] && !r.Conflicts
-		if isFinished || kb.LacksID(r.Index) || kb.LikenessOf(r.Index) != originals.ByDigest {
+		if isFinished || batch.LacksID(r.Index) || batch.LikenessOf(r.Index) != originals.ByDigest {
 			continue
 		}
 		p := originals.Pair{Index: r.Index, Original: r.Original, Earlier: originals.NotInBatch}
 		if r.Original.Offset < 0 {
 			if written == nil {
-				written = indexByID(kb.Records, v.Write)
+				written = indexByID(batch.Records, v.Write)
 			}
-			if first, isWritten := written[kb.Records[r.Index].Key]; isWritten {
+			if first, isWritten := written[batch.Records[r.Index].ID]; isWritten {
 				p.Earlier = first
 			}
 		}
 		pairs = append(pairs, p)
 	}
-	if err := j.lookAgain(pairs, j.cfg.Keys.Copies); err != nil {
+	if err := j.lookAgain(pairs, j.cfg.IDs.Copies); err != nil {
 		return err
 	}
 	for _, p := range pairs {
 		if p.Earlier == originals.NotInBatch {
-			kb.NoteLikeness(p.Index, p.Likeness)
+			batch.NoteLikeness(p.Index, p.Likeness)
 		} else { // in a later turn, a rival's record may be its original
-			v.SetConflict(p.Index, p.Likeness.Conflicts(kb.Records[p.Index].Differs(p.Original)))
+			v.SetConflict(p.Index, p.Likeness.Conflicts(batch.Records[p.Index].Differs(p.Original)))
 		}
 	}
 	for r := range v.Repeats() {
-		v.SetConflict(r.Index, kb.LikenessOf(r.Index).Conflicts(r.Conflicts))
+		v.SetConflict(r.Index, batch.LikenessOf(r.Index).Conflicts(r.Conflicts))
 	}
 	return nil
 }
 
-func indexByID(all []keys.Record, indexes []int) map[keys.Key]int {
-	byID := make(map[keys.Key]int, len(indexes))
+func indexByID(all []ids.Record, indexes []int) map[ids.ID]int {
+	byID := make(map[ids.ID]int, len(indexes))
 	for _, i := range indexes {
-		byID[all[i].Key] = i
+		byID[all[i].ID] = i
 	}
 	return byID
 }
@@ -65,8 +65,8 @@ func indexByID(all []keys.Record, indexes []int) map[keys.Key]int {
 // sees no difference. If it is stored after all, that digest only costs its own repeats a second look.
 //
 // It reports whether there was such a repeat.
-func (j *job) excuseRepeats(refusal *keys.Refusal) (isAny bool, err error) {
-	kb := j.kb
+func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
+	batch := j.batch
 	var pairs []originals.Pair
 	for n, i := range refusal.Records {
 		original := refusal.Originals[n]
@@ -76,11 +76,11 @@ func (j *job) excuseRepeats(refusal *keys.Refusal) (isAny bool, err error) {
 		}
 		pairs = append(pairs, p)
 	}
-	if err := j.lookAgain(pairs, j.cfg.Keys.Copies); err != nil {
+	if err := j.lookAgain(pairs, j.cfg.IDs.Copies); err != nil {
 		return false, err
 	}
 	for _, p := range pairs {
-		if r := &kb.Records[p.Index]; !p.Likeness.Conflicts(true) && r.Differs(p.Original) {
+		if r := &batch.Records[p.Index]; !p.Likeness.Conflicts(true) && r.Differs(p.Original) {
 			r.TakeDigestOf(p.Original)
 			isAny = true
 		}
@@ -91,10 +91,10 @@ func (j *job) excuseRepeats(refusal *keys.Refusal) (isAny bool, err error) {
 // lookAtSlot compares the verdict's records with what their slot holds from an offset on. It reports whether that has another
 // kind of message for one of them.
 func (j *job) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
-	kb, v := j.kb, &j.kb.Verdict
+	batch, v := j.batch, &j.batch.Verdict
 	var pairs []originals.Pair
 	for rank, i := range v.Write {
-		if r := &kb.Records[i]; hasLongSum(*r) {
+		if r := &batch.Records[i]; hasLongSum(*r) {
 			at := r.At(v.Claim.Slot.Partition, endOf(offset, rank))
 			pairs = append(pairs, originals.Pair{Index: i, Original: at, Earlier: originals.NotInBatch})
 		}
@@ -105,14 +105,14 @@ func (j *job) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
 	// The next verdict may not find the original again: the rival may have ended the claim without knowing the offsets.
 	pairs = slices.DeleteFunc(pairs, func(p originals.Pair) bool { return p.Likeness != originals.Conflict })
 	for _, p := range pairs {
-		kb.NoteLikeness(p.Index, p.Likeness)
+		batch.NoteLikeness(p.Index, p.Likeness)
 	}
 	return len(pairs) > 0, nil
 }
 
-func (j *job) lookAgain(pairs []originals.Pair, copies func(keys.Key) []keys.Place) error {
-	kb := j.kb
-	look := originals.SecondLook{ID: &kb.Identity, Batch: kb.Raw, Records: kb.Records, Copies: copies}
+func (j *job) lookAgain(pairs []originals.Pair, copies func(ids.ID) []ids.Place) error {
+	batch := j.batch
+	look := originals.SecondLook{ID: &batch.Identity, Batch: batch.Raw, Records: batch.Records, Copies: copies}
 	look.Find = func(c identity.Comparer, all []originals.Original) error {
 		return j.awaitOriginals(func(id *records.Identity) bool { return j.cfg.Originals.FindMeanings(j.ctx, id, c, all) })
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/dedup/compared"
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/kafka/records"
@@ -14,25 +14,25 @@ import (
 	"github.com/oncegate/oncegate/internal/report/counts"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
 	"github.com/oncegate/oncegate/proxy/report/notices"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // This file looks for signs that a skipped message was meant. It decides nothing.
 
 // checkSkipped looks at the records of an acknowledged batch that were not written.
-func (rep *reporter) checkSkipped(kb *idtable.Batch, written []bool) {
+func (rep *reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	var hasRepeats, hasUncompared bool
-	for r := range kb.Verdict.Repeats() {
-		if own := &kb.Records[r.Index]; !written[r.Index] && !r.Conflicts {
+	for r := range batch.Verdict.Repeats() {
+		if own := &batch.Records[r.Index]; !written[r.Index] && !r.Conflicts {
 			hasRepeats = true
 			hasUncompared = hasUncompared || isUncompared(own, r.Original)
 		}
 	}
-	skipped := func(yield func(keys.Repeat) bool) {
-		for r := range kb.Verdict.Repeats() {
+	skipped := func(yield func(ids.Repeat) bool) {
+		for r := range batch.Verdict.Repeats() {
 			if r.Original.Offset < 0 { // the original may be in this batch, whose offset is known now
-				r.Original = rep.cfg.Keys.RepeatOf(kb, r.Index).Original
+				r.Original = rep.cfg.IDs.RepeatOf(batch, r.Index).Original
 			}
 			if !written[r.Index] && !yield(r) {
 				return
@@ -40,30 +40,30 @@ func (rep *reporter) checkSkipped(kb *idtable.Batch, written []bool) {
 		}
 	}
 	if hasRepeats {
-		rep.sample(&kb.Origin, kb.Raw, skipped, false)
+		rep.sample(&batch.Origin, batch.Raw, skipped, false)
 	}
-	if kb.Verdict.Changed > 0 {
-		rep.sample(&kb.Origin, kb.Raw, skipped, true)
+	if batch.Verdict.Changed > 0 {
+		rep.sample(&batch.Origin, batch.Raw, skipped, true)
 	}
-	if hasUncompared && !kb.Rule.KeepsConflicts { // otherwise they are open conflicts
-		rep.client.Notice(notices.Notice{Kind: notice.RepeatUncompared, Topic: kb.Topic})
+	if hasUncompared && !batch.Rule.KeepsConflicts { // otherwise they are open conflicts
+		rep.client.Notice(notices.Notice{Kind: notice.RepeatUncompared, Topic: batch.Topic})
 	}
-	counters := slices.DeleteFunc(slices.Clone(kb.RetryCounters), func(c records.Counter) bool { return written[c.Record] })
+	counters := slices.DeleteFunc(slices.Clone(batch.RetryCounters), func(c records.Counter) bool { return written[c.Record] })
 	if len(counters) == 0 {
 		return
 	}
-	if decoded, err := records.Open(kb.Raw); err == nil {
+	if decoded, err := records.Open(batch.Raw); err == nil {
 		defer decoded.Release()
-		rep.noticeCounters(decoded, &kb.Identity, counters)
+		rep.noticeCounters(decoded, &batch.Identity, counters)
 	}
 }
 
 // countDeleted counts the skipped records whose originals lie before the start of their logs, as far as that is known.
-func (rep *reporter) countDeleted(kb *idtable.Batch, written []bool) {
+func (rep *reporter) countDeleted(batch *idtable.Batch, written []bool) {
 	var deleted int32
 	var start int64
-	at := topics.Partition{Topic: kb.Producer.Topic, Index: -1}
-	for r := range kb.Verdict.Repeats() {
+	at := topics.Partition{Topic: batch.Producer.Topic, Index: -1}
+	for r := range batch.Verdict.Repeats() {
 		if written[r.Index] || r.Conflicts || r.Original.Offset < 0 {
 			continue
 		}
@@ -76,30 +76,30 @@ func (rep *reporter) countDeleted(kb *idtable.Batch, written []bool) {
 		}
 	}
 	if deleted > 0 {
-		rep.client.CountException(counts.Deleted, []byte(kb.Topic), kb.TopicID, deleted)
+		rep.client.CountException(counts.Deleted, []byte(batch.Topic), batch.TopicID, deleted)
 	}
 }
 
 // isUncompared reports whether a record's rule compares exactly, and its original has no digest of the same parts.
-func isUncompared(r *keys.Record, original keys.Place) bool {
-	return r.LongSum != keys.LongSum{} && compared.CoverageOf(r.Sum, r.LongSum) != compared.CoverageOf(original.Sum, original.LongSum)
+func isUncompared(r *ids.Record, original ids.Place) bool {
+	return r.LongSum != ids.LongSum{} && compared.CoverageOf(r.Sum, r.LongSum) != compared.CoverageOf(original.Sum, original.LongSum)
 }
 
 // checkObserved is checkSkipped for a rule that only observes. raw and decoded are the same batch.
-func (rep *reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *records.Batch, id *records.Identity, repeats []keys.Repeat) {
+func (rep *reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *records.Batch, id *records.Identity, repeats []ids.Repeat) {
 	for _, conflicts := range []bool{false, true} {
-		if slices.ContainsFunc(repeats, func(r keys.Repeat) bool { return r.Conflicts == conflicts }) {
+		if slices.ContainsFunc(repeats, func(r ids.Repeat) bool { return r.Conflicts == conflicts }) {
 			rep.sample(of, raw, slices.Values(repeats), conflicts)
 		}
 	}
 	rep.noticeCounters(decoded, id, slices.DeleteFunc(decoded.Counters(id), func(c records.Counter) bool {
-		_, isRepeat := slices.BinarySearchFunc(repeats, c.Record, func(r keys.Repeat, i int) int { return r.Index - i })
+		_, isRepeat := slices.BinarySearchFunc(repeats, c.Record, func(r ids.Repeat, i int) int { return r.Index - i })
 		return !isRepeat
 	}))
 }
 
 // sample offers a batch's conflicts, or its other repeats, to the status page. That finds out how they differ.
-func (rep *reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[keys.Repeat], conflicts bool) {
+func (rep *reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[ids.Repeat], conflicts bool) {
 	to := &rep.client.Counts().RepeatSamples
 	if conflicts {
 		to = &rep.client.Counts().ConflictSamples

@@ -5,8 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/dedup/sequence"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
@@ -21,7 +22,7 @@ type tally struct {
 	stats.Tally
 	rule  *idtable.Rule
 	topic string
-	last  [stats.MostRepeats]keys.Repeat // a ring buffer
+	last  [stats.MostRepeats]ids.Repeat // a ring buffer
 }
 
 // stored counts a stored record that is no repeat. lacking are the batch's records without an id.
@@ -34,7 +35,7 @@ func (t *tally) stored(i int, lacking []records.Lacking) {
 }
 
 // repeat counts a record whose id is known.
-func (t *tally) repeat(r keys.Repeat) {
+func (t *tally) repeat(r ids.Repeat) {
 	t.last[(t.LeftOut+t.Repeated)%stats.MostRepeats] = r
 	if t.rule.Observe {
 		t.Repeated++
@@ -79,7 +80,7 @@ var countSeed = maphash.MakeSeed()
 // noteCountedIn records that n records in a slot are counted, and returns how many of them were not counted before.
 // A broker acknowledges every copy in a slot, so the last slots are remembered. Two Oncegates that write one message at the
 // same time may both count it as stored.
-func (rep *reporter) noteCountedIn(slot keys.Slot, n int) int {
+func (rep *reporter) noteCountedIn(slot ids.Slot, n int) int {
 	slot.From = 0
 	return rep.cfg.Stats.Counted.Add(maphash.Comparable(countSeed, slot), n)
 }
@@ -91,7 +92,7 @@ func (rep *reporter) noteCountedAt(topic string, part *wire.ProducePartition, of
 	}
 	type position struct {
 		topic     uint64
-		topicID   [16]byte
+		topicID   kafkaid.TopicID
 		partition int32
 		offset    int64
 	}
@@ -101,52 +102,52 @@ func (rep *reporter) noteCountedAt(topic string, part *wire.ProducePartition, of
 
 // countTurn counts the records that fillSlot has written, if their slot holds them. The batch's next verdict will
 // see them as repeats. foundFull says that the slot was full before.
-func (rep *reporter) countTurn(kb *idtable.Batch, foundFull bool) {
-	stored := rep.cfg.Keys.StoredRecords(kb)
-	inSlot := slices.DeleteFunc(slices.Clone(kb.Verdict.Write), func(i int) bool {
-		return stored == nil || !stored[i] || rep.cfg.Keys.RepeatOf(kb, i).Conflicts
+func (rep *reporter) countTurn(batch *idtable.Batch, foundFull bool) {
+	stored := rep.cfg.IDs.StoredRecords(batch)
+	inSlot := slices.DeleteFunc(slices.Clone(batch.Verdict.Write), func(i int) bool {
+		return stored == nil || !stored[i] || rep.cfg.IDs.RepeatOf(batch, i).Conflicts
 	})
-	if kb.Counted == nil {
-		kb.Counted = make([]bool, len(kb.Records))
+	if batch.Counted == nil {
+		batch.Counted = make([]bool, len(batch.Records))
 	}
-	t := tally{rule: kb.Rule, topic: kb.Topic}
-	uncounted := rep.noteCountedIn(kb.Verdict.Claim.Slot, len(inSlot))
+	t := tally{rule: batch.Rule, topic: batch.Topic}
+	uncounted := rep.noteCountedIn(batch.Verdict.Claim.Slot, len(inSlot))
 	for _, i := range inSlot[:uncounted] {
-		kb.Counted[i] = true
-		t.stored(i, kb.WithoutID)
+		batch.Counted[i] = true
+		t.stored(i, batch.WithoutID)
 	}
-	rep.countRefilled(kb, t.Stored, foundFull)
+	rep.countRefilled(batch, t.Stored, foundFull)
 	rep.add(&t)
 }
 
 // countAcknowledged counts the records of a batch whose client gets an acknowledgement.
-func (rep *reporter) countAcknowledged(kb *idtable.Batch) {
-	k, v := rep.cfg.Keys, &kb.Verdict
-	t := tally{rule: kb.Rule, topic: kb.Topic}
+func (rep *reporter) countAcknowledged(batch *idtable.Batch) {
+	table, v := rep.cfg.IDs, &batch.Verdict
+	t := tally{rule: batch.Rule, topic: batch.Topic}
 	if v.Claim != nil {
 		uncounted := rep.noteCountedIn(v.Claim.Slot, len(v.Write))
 		countedBefore := len(v.Write) - uncounted // another batch has filled the slot with these records
 		for _, i := range v.Write {
-			if countedBefore > 0 && kb.Records[i].Key != (keys.Key{}) {
+			if countedBefore > 0 && batch.Records[i].ID != (ids.ID{}) {
 				countedBefore--
-				t.repeat(k.RepeatOf(kb, i))
+				t.repeat(table.RepeatOf(batch, i))
 			} else {
-				t.stored(i, kb.WithoutID)
+				t.stored(i, batch.WithoutID)
 			}
 		}
-		rep.countOtherValues(kb)
+		rep.countOtherValues(batch)
 	}
 	written := t.Tally // the counts of the records that were sent to the broker
 	for r := range v.Repeats() {
-		if kb.Counted != nil && kb.Counted[r.Index] {
+		if batch.Counted != nil && batch.Counted[r.Index] {
 			continue
 		}
 		if r.Original.Offset < 0 { // the original may be in this batch, whose offset is known now
-			r.Original = k.RepeatOf(kb, r.Index).Original
+			r.Original = table.RepeatOf(batch, r.Index).Original
 		}
 		t.repeat(r)
 	}
-	rep.countRepeats(kb, t.LeftOut-written.LeftOut, t.Conflicts-written.Conflicts)
+	rep.countRepeats(batch, t.LeftOut-written.LeftOut, t.Conflicts-written.Conflicts)
 	rep.add(&t)
 }
 
@@ -160,18 +161,18 @@ func (rep *reporter) countWithoutIDs(part *wire.ProducePartition, rule *idtable.
 }
 
 // countRejected counts the records because of which a batch got INVALID_RECORD.
-func (rep *reporter) countRejected(kb *idtable.Batch, conflicts, missing int) {
-	rep.cfg.Stats.KeysRejected.Add(uint64(conflicts + missing))
+func (rep *reporter) countRejected(batch *idtable.Batch, conflicts, missing int) {
+	rep.cfg.Stats.IDsRejected.Add(uint64(conflicts + missing))
 	rep.add(&tally{
-		rule: kb.Rule, topic: kb.Topic,
+		rule: batch.Rule, topic: batch.Topic,
 		Tally: stats.Tally{Rejected: uint64(conflicts + missing), Conflicts: uint64(conflicts)},
 	})
 }
 
 // countRepeats counts the repeats in a batch that is acknowledged. If the same sequence numbers of an idempotent
 // producer were acknowledged before, Kafka alone would have skipped the records, too.
-func (rep *reporter) countRepeats(kb *idtable.Batch, repeats, conflicts uint64) {
-	retried := rep.noteSequences(kb)
+func (rep *reporter) countRepeats(batch *idtable.Batch, repeats, conflicts uint64) {
+	retried := rep.noteSequences(batch)
 	retried = min(retried, repeats)
 	conflicts = min(conflicts, repeats-retried)
 	if repeats > 0 {
@@ -184,10 +185,10 @@ func (rep *reporter) countRepeats(kb *idtable.Batch, repeats, conflicts uint64) 
 // countRefilled counts the records that the turn has found in an older slot, or has written into it. They are
 // repeats if the slot was full before. But an idempotent producer may have sent them with the same sequence numbers,
 // so its records count as unsure.
-func (rep *reporter) countRefilled(kb *idtable.Batch, records uint64, foundFull bool) {
+func (rep *reporter) countRefilled(batch *idtable.Batch, records uint64, foundFull bool) {
 	switch {
-	case kb.Verdict.Claim.Slot == kb.NewSlot:
-	case foundFull && kb.Producer.ID < 0:
+	case batch.Verdict.Claim.Slot == batch.NewSlot:
+	case foundFull && batch.Producer.ID < 0:
 		rep.client.Counts().Refilled.Add(rep.client.CountStopped(&rep.client.Counts().ByID, records))
 	default:
 		rep.client.Counts().Unsure.Add(records)
@@ -196,26 +197,26 @@ func (rep *reporter) countRefilled(kb *idtable.Batch, records uint64, foundFull 
 
 // countWritten counts the records that the last turn has written. If the writer has sent them more than once, they
 // are counted with its parts.
-func (rep *reporter) countWritten(kb *idtable.Batch, resent, foundFull bool) {
-	records := uint64(len(kb.Verdict.Write))
-	if !resent && kb.Verdict.Claim != kb.NewClaim {
-		rep.countRefilled(kb, records, foundFull)
+func (rep *reporter) countWritten(batch *idtable.Batch, resent, foundFull bool) {
+	records := uint64(len(batch.Verdict.Write))
+	if !resent && batch.Verdict.Claim != batch.NewClaim {
+		rep.countRefilled(batch, records, foundFull)
 	}
 }
 
 // noteSequences remembers the client's sequence numbers of a batch. It returns how many of its records were
 // acknowledged with the same numbers before.
-func (rep *reporter) noteSequences(kb *idtable.Batch) (retried uint64) {
-	if kb.Producer.ID < 0 {
+func (rep *reporter) noteSequences(batch *idtable.Batch) (retried uint64) {
+	if batch.Producer.ID < 0 {
 		return 0
 	}
 	type clientSequence struct {
-		keys.Producer
+		ids.Producer
 		epoch int16
 		first int32
 	}
-	at := clientSequence{kb.Producer, kb.Epoch, kb.BaseSequence}
-	for _, n := range kb.Parts {
+	at := clientSequence{batch.Producer, batch.Epoch, batch.BaseSequence}
+	for _, n := range batch.Parts {
 		added := rep.cfg.acknowledgedBatches.Add(maphash.Comparable(countSeed, at), 1)
 		if added == 0 {
 			retried += uint64(n)

@@ -13,7 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/filling"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/kafka/records"
@@ -26,7 +26,7 @@ import (
 type indexRig struct {
 	filling.Index
 	t      *testing.T
-	k      *Keys
+	table  *Table
 	server *redis.Server          // nil for the memory
 	before atomic.Pointer[func()] // runs once, before the next id is sent to the server
 }
@@ -45,7 +45,7 @@ func (c watchedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func keyAt(offset int64) keys.Key { return keys.Key{0x6964696469646964, uint64(offset)} }
+func idAt(offset int64) ids.ID { return ids.ID{0x6964696469646964, uint64(offset)} }
 
 func newIndexRig(t *testing.T, isShared bool) *indexRig {
 	r := &indexRig{t: t}
@@ -62,14 +62,14 @@ func newIndexRig(t *testing.T, isShared bool) *indexRig {
 		})
 		r.must(err)
 	}
-	r.k, err = New(cfg)
+	r.table, err = New(cfg)
 	r.must(err)
-	t.Cleanup(r.k.Close)
-	topic := r.k.topicOf(&cfg.Rules[0], "payments", [16]byte{1})
+	t.Cleanup(r.table.Close)
+	topic := r.table.topicOf(&cfg.Rules[0], "payments", [16]byte{1})
 	if isShared {
 		r.Index = redisstore.IndexOf(cfg.Store, topic)
 	} else {
-		r.Index = r.k.openInMemory(topic)
+		r.Index = r.table.openInMemory(topic)
 	}
 	r.expect("at first", nil, nil, refill.NoBookmark)
 	return r
@@ -89,7 +89,7 @@ func (r *indexRig) begin(s refill.Start) error {
 func chunkOf(from, to int64) *refill.Chunk {
 	c := &refill.Chunk{From: from, To: to}
 	for offset := from; offset < to; offset++ {
-		c.IDs = append(c.IDs, refill.ID{Key: keyAt(offset), Place: keys.Place{Offset: offset, Sum: 1}, At: time.Now().UnixMilli()})
+		c.IDs = append(c.IDs, refill.ID{Digest: idAt(offset), Place: ids.Place{Offset: offset, Sum: 1}, At: time.Now().UnixMilli()})
 	}
 	return c
 }
@@ -105,9 +105,9 @@ func (r *indexRig) expect(step string, err, wantErr error, want int64) {
 		r.t.Fatalf("%s: got %v and the bookmarks %v, want %v and %d", step, err, got, wantErr, want)
 	}
 	for _, id := range chunkOf(0, want).IDs {
-		held := []*keys.Held{r.k.heldInMemory(id.Key)}
+		held := []*ids.Held{r.table.heldInMemory(id.Digest)}
 		if r.server != nil {
-			held, failure = redisstore.LookUp(r.t.Context(), r.k.Store, []refill.ID{id})
+			held, failure = redisstore.LookUp(r.t.Context(), r.table.Store, []refill.ID{id})
 			r.must(failure)
 		}
 		if held[0] == nil {
@@ -127,7 +127,7 @@ func TestIndexContract(t *testing.T) {
 			r.expect("its chunk", r.add(0, 2), nil, 4)
 			r.expect("a chunk behind a gap", r.add(6, 8), filling.ErrMoved, 4)
 			c := chunkOf(3, 6)
-			c.IDs = append(c.IDs, refill.ID{Key: keyAt(0), Place: keys.Place{Offset: 9}, At: time.Now().UnixMilli()})
+			c.IDs = append(c.IDs, refill.ID{Digest: idAt(0), Place: ids.Place{Offset: 9}, At: time.Now().UnixMilli()})
 			r.expect("a chunk that overlaps", r.Add(t.Context(), c), nil, 6)
 			if c.IDs[0].Copy != refill.FirstCopy || c.IDs[1].Copy != refill.FirstCopy || c.IDs[3].Copy != refill.LaterCopy {
 				t.Errorf("the copies are %+v", c.IDs)

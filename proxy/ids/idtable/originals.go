@@ -1,7 +1,7 @@
 package idtable
 
 import (
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/originals"
 )
 
@@ -10,22 +10,22 @@ import (
 
 // storedCopy names an original as its entry does.
 type storedCopy struct {
-	mark      uint64
-	partition int32
-	offset    int64
+	fingerprint uint64
+	partition   int32
+	offset      int64
 }
 
 // MissingOriginals returns the originals that must be looked for before a batch's repeats can be compared.
-func (k *Keys) MissingOriginals(kb *Batch) []originals.Original {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return kb.redigest()
+func (table *Table) MissingOriginals(b *Batch) []originals.Original {
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	return b.redigest()
 }
 
 // redigest gives the table the originals that were found, and returns those that nobody has looked for. The lock is held.
-func (kb *Batch) redigest() (missing []originals.Original) {
-	kb.Table.Redigest(kb.Records, func(r *keys.Record, entry keys.Place) (uint16, keys.LongSum, bool) {
-		o, wasSought := kb.originals[storedCopy{r.Fingerprint, entry.Partition, entry.Offset}]
+func (b *Batch) redigest() (missing []originals.Original) {
+	b.Known.Redigest(b.Records, func(r *ids.Record, entry ids.Place) (uint16, ids.LongSum, bool) {
+		o, wasSought := b.originals[storedCopy{r.Fingerprint, entry.Partition, entry.Offset}]
 		if !wasSought {
 			missing = append(missing, originals.Original{Fingerprint: r.Fingerprint, Place: entry})
 		}
@@ -35,72 +35,72 @@ func (kb *Batch) redigest() (missing []originals.Original) {
 }
 
 // NoteOriginals records the result for each missing original, found or not. None is asked for again.
-func (kb *Batch) NoteOriginals(missing, results []originals.Original) {
-	if kb.originals == nil {
-		kb.originals = make(map[storedCopy]originals.Original, len(missing))
+func (b *Batch) NoteOriginals(missing, results []originals.Original) {
+	if b.originals == nil {
+		b.originals = make(map[storedCopy]originals.Original, len(missing))
 	}
 	for n, o := range missing {
-		kb.originals[storedCopy{o.Fingerprint, o.Partition, o.Offset}] = results[n]
+		b.originals[storedCopy{o.Fingerprint, o.Partition, o.Offset}] = results[n]
 	}
 }
 
-// HasOneContent is keys.Claim.HasOneContent for the batch's verdict, under the lock.
-func (k *Keys) HasOneContent(kb *Batch) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return kb.Verdict.Claim.HasOneContent()
+// HasOneContent is ids.Claim.HasOneContent for the batch's verdict, under the lock.
+func (table *Table) HasOneContent(b *Batch) bool {
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	return b.Verdict.Claim.HasOneContent()
 }
 
-// HasOneOrder is keys.Claim.HasOneOrder for the batch's verdict, under the lock.
-func (k *Keys) HasOneOrder(kb *Batch) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return kb.Verdict.Claim.HasOneOrder()
+// HasOneOrder is ids.Claim.HasOneOrder for the batch's verdict, under the lock.
+func (table *Table) HasOneOrder(b *Batch) bool {
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	return b.Verdict.Claim.HasOneOrder()
 }
 
-// HasOneBatch is keys.Claim.HasOneBatch for the batch's verdict, under the lock.
-func (k *Keys) HasOneBatch(kb *Batch) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return kb.Verdict.Claim.HasOneBatch()
+// HasOneBatch is ids.Claim.HasOneBatch for the batch's verdict, under the lock.
+func (table *Table) HasOneBatch(b *Batch) bool {
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	return b.Verdict.Claim.HasOneBatch()
 }
 
-// IsClaimOver is keys.Claim.Over for the batch's verdict, under the lock.
-func (k *Keys) IsClaimOver(kb *Batch) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return kb.Verdict.Claim.Over()
+// IsClaimOver is ids.Claim.Over for the batch's verdict, under the lock.
+func (table *Table) IsClaimOver(b *Batch) bool {
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	return b.Verdict.Claim.Over()
 }
 
-// Refuses is keys.Table.Refuses for a batch whose ids are looked up, under the lock.
-func (k *Keys) Refuses(kb *Batch) *keys.Refusal {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return kb.Table.Refuses(kb.Records)
+// Refuses is ids.Table.Refuses for a batch whose ids are looked up, under the lock.
+func (table *Table) Refuses(b *Batch) *ids.Refusal {
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	return b.Known.Refuses(b.Records)
 }
 
 // Copies returns the places of an id's stored records, if the ids are in memory. A shared store has only one for each id.
-func (k *Keys) Copies(id keys.Key) []keys.Place {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.enforced.Copies(id)
+func (table *Table) Copies(id ids.ID) []ids.Place {
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	return table.enforced.Copies(id)
 }
 
 // LikenessOf returns what a second look has found for record i.
-func (kb *Batch) LikenessOf(i int) originals.Likeness {
-	if kb.likenesses == nil {
+func (b *Batch) LikenessOf(i int) originals.Likeness {
+	if b.likenesses == nil {
 		return originals.ByDigest
 	}
-	return kb.likenesses[i]
+	return b.likenesses[i]
 }
 
 // NoteLikeness records how record i compares with its stored original. That holds for all later turns.
-func (kb *Batch) NoteLikeness(i int, l originals.Likeness) {
+func (b *Batch) NoteLikeness(i int, l originals.Likeness) {
 	if l == originals.ByDigest {
 		return
 	}
-	if kb.likenesses == nil {
-		kb.likenesses = make([]originals.Likeness, len(kb.Records))
+	if b.likenesses == nil {
+		b.likenesses = make([]originals.Likeness, len(b.Records))
 	}
-	kb.likenesses[i] = l
+	b.likenesses[i] = l
 }

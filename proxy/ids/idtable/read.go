@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 )
 
@@ -16,15 +17,15 @@ var (
 )
 
 // Identity returns the rule's identity for a topic id, with the Schema Registry.
-func (k *Keys) Identity(rule *Rule, topic [16]byte) records.Identity {
+func (table *Table) Identity(rule *Rule, topic kafkaid.TopicID) records.Identity {
 	id := rule.Identity(topic)
-	id.Registry = k.Registry
+	id.Registry = table.Registry
 	return id
 }
 
 // Reading is a batch with its ids.
 type Reading struct {
-	records.Keyed
+	records.Identified
 	Batch *records.Batch
 	Whole bool // compaction has removed none of its records
 }
@@ -32,12 +33,12 @@ type Reading struct {
 // Read returns the ids of a client's batch. If it has to wait for the Schema Registry, it calls
 // beforeWait first. Its error is ErrUnreadable or ErrNoSchema. The caller must release the result's
 // Batch; see records.Open.
-func (k *Keys) Read(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
+func (table *Table) Read(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
 	return read(ctx, raw, false, id, beforeWait)
 }
 
 // ReadStored returns the ids of a batch from the log. It is like Read, but the result has no Batch.
-func (k *Keys) ReadStored(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
+func (table *Table) ReadStored(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
 	got, err := read(ctx, raw, true, id, beforeWait)
 	got.Batch.Release()
 	got.Batch = nil
@@ -73,7 +74,7 @@ func readOnce(ctx context.Context, raw []byte, stored bool, id *records.Identity
 	}
 	by := *id
 	by.Sequences = id.Sequences && got.Whole // otherwise a record's index no longer gives its sequence
-	got.Keyed, err = got.Batch.ReadKeys(ctx, &by)
+	got.Identified, err = got.Batch.ReadIDs(ctx, &by)
 	if err != nil {
 		got.Batch.Release()
 		return Reading{}, fmt.Errorf("%w: %w", ErrNoSchema, err)

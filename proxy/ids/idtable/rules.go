@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy/stats"
@@ -26,7 +27,7 @@ type Rule struct {
 	Header string // for records.ByHeader: its exact name
 	// Observe only counts the records that would be skipped.
 	Observe bool
-	// Deliveries are headers that mark a new delivery, besides those of well-known frameworks. They
+	// Deliveries are headers that barrier a new delivery, besides those of well-known frameworks. They
 	// are separated by commas, with * for any characters.
 	Deliveries string
 	// Parts is the identity for records.ByParts, in its canonical text, such as json:order.id.
@@ -59,9 +60,9 @@ const (
 	PrecautionOff = "off"
 )
 
-// Identity returns the rule's identity for a topic id. Keys.Identity adds the
+// Identity returns the rule's identity for a topic id. Table.Identity adds the
 // Schema Registry.
-func (r *Rule) Identity(topic [16]byte) records.Identity {
+func (r *Rule) Identity(topic kafkaid.TopicID) records.Identity {
 	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
 	id.Compare, id.Exact, id.Comparison = r.Compare, r.RejectConflicts, r.Comparison()
 	if r.KeepsConflicts && r.Compare == "" { // otherwise only 16 bits are compared, and none after a restart
@@ -101,7 +102,7 @@ func (r *Rule) Name() stats.RuleName {
 	case records.ByContent:
 		name.Kind = "content"
 	default:
-		name.Rest = r.Identity([16]byte{}).Parts
+		name.Rest = r.Identity(kafkaid.NoTopicID).Parts
 	}
 	return name
 }
@@ -207,16 +208,16 @@ func (r *Rules) OfName(name []byte) *Rule {
 const maxRemembered = 10_000
 
 // SetRules replaces the current rules. No id is lost.
-func (k *Keys) SetRules(all []Rule) error {
-	if err := k.checkDurable(all); err != nil {
+func (table *Table) SetRules(all []Rule) error {
+	if err := table.checkDurable(all); err != nil {
 		return err
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.rulesChanged.Store(true)
-	k.rules.Store(newRules(all, k.Window))
-	k.reshare(time.Now().UnixMilli())
-	k.filler.RulesChanged()
+	table.mu.Lock()
+	defer table.mu.Unlock()
+	table.rulesChanged.Store(true)
+	table.rules.Store(newRules(all, table.Window))
+	table.reshare(time.Now().UnixMilli())
+	table.filler.RulesChanged()
 	return nil
 }
 
@@ -234,7 +235,7 @@ func (c *Config) checkDurable(all []Rule) error {
 }
 
 // Rules returns the current rules.
-func (k *Keys) Rules() *Rules { return k.rules.Load() }
+func (table *Table) Rules() *Rules { return table.rules.Load() }
 
 // RulesChanged reports whether SetRules was ever called.
-func (k *Keys) RulesChanged() bool { return k.rulesChanged.Load() }
+func (table *Table) RulesChanged() bool { return table.rulesChanged.Load() }

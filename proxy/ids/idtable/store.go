@@ -3,14 +3,15 @@ package idtable
 import (
 	"context"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/dedup/replay"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 )
 
 // KeyStore keeps the ids of stored and pending records. There are two:
 //
-//   - In memory (store_memory.go), all batches share one keys.Table, and a verdict claims their ids.
-//   - In a shared store (store_shared.go), the lookup claims the ids. Each batch then gets a keys.Table
+//   - In memory (store_memory.go), all batches share one ids.Table, and a verdict claims their ids.
+//   - In a shared store (store_shared.go), the lookup claims the ids. Each batch then gets a ids.Table
 //     of its own, which knows only the store's responses.
 //
 // Unless a method names another slot, it is about the slot of the batch's verdict.
@@ -25,68 +26,68 @@ type KeyStore interface {
 	// because the store is down. Lookup.Claimed is set after an error, too.
 	Prepare(ctx context.Context, all []*Batch, beforeWait func()) (unchecked int, err error)
 	// BeginTurn is called before a batch is submitted. A batch takes one turn for each slot into which it writes.
-	BeginTurn(kb *Batch)
+	BeginTurn(b *Batch)
 	// NextTurn is called after a turn that is not the last. It clears LookedUp if the next turn needs a lookup.
 	// isStale says that other batches may have stored or freed the batch's ids meanwhile.
-	NextTurn(kb *Batch, isStale bool)
+	NextTurn(b *Batch, isStale bool)
 
 	// AddWriters counts each batch as a writer of its slot, before it writes there. It reports whether the slots are
-	// still open; see keys.Writers.
+	// still open; see ids.Writers.
 	AddWriters(ctx context.Context, all []*Batch) (open []bool, err error)
 	// WritesAllClaimed reports whether a verdict that is not Sure writes all records that were claimed for its slot.
-	WritesAllClaimed(ctx context.Context, kb *Batch) (bool, error)
+	WritesAllClaimed(ctx context.Context, b *Batch) (bool, error)
 	// Refused records that a broker has refused the only copy that the batch has written into the slot. It
 	// must be called before the client gets the error, and it may wait.
-	Refused(kb *Batch)
+	Refused(b *Batch)
 	// Free is Refused for a batch whose records may never come again. If nobody else has written into the slot, the
 	// slot's ids are free when Free returns true.
-	Free(kb *Batch) bool
+	Free(b *Batch) bool
 	// Withdraw cancels a verdict for which AddWriters was not called.
-	Withdraw(kb *Batch)
+	Withdraw(b *Batch)
 	// CloseSlot closes the slot if it has no writers, and reports whether it is closed.
-	CloseSlot(ctx context.Context, kb *Batch) (closed bool, err error)
+	CloseSlot(ctx context.Context, b *Batch) (closed bool, err error)
 	// Release frees the ids that a batch has claimed for its NewSlot, and will not write there.
-	Release(ctx context.Context, kb *Batch)
+	Release(ctx context.Context, b *Batch)
 	// Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one.
-	Abandon(kb *Batch) int
+	Abandon(b *Batch) int
 	// CountFailedSearch counts a search that has not shown what the slot holds. It reports whether to give up.
-	CountFailedSearch(c *keys.Claim) (giveUp bool)
+	CountFailedSearch(c *ids.Claim) (giveUp bool)
 	// IsExpired reports whether the slot's ids have been pending for longer than their window. The batch's
 	// records are then new messages.
-	IsExpired(kb *Batch) bool
+	IsExpired(b *Batch) bool
 
 	// OwnsSlot reports whether the batch has claimed the slot itself. Otherwise it is a rival; see rivals.go.
-	OwnsSlot(kb *Batch) bool
+	OwnsSlot(b *Batch) bool
 	// AddRival is called before a rival writes.
-	AddRival(kb *Batch)
+	AddRival(b *Batch)
 	// Rivals is for a batch that has written into its own slot. The result reports whether the slot may hold a rival's
 	// record for an id.
-	Rivals(ctx context.Context, owner *Batch) func(keys.Key) bool
+	Rivals(ctx context.Context, owner *Batch) func(ids.ID) bool
 
 	open() error
 	close()
 	stats() Stats
 	// leaveUnused removes the batch from the writers of its UnusedSlots.
-	leaveUnused(kb *Batch)
-	// readMarks gets the marks that markOf needs.
-	readMarks(ctx context.Context, all []*Batch) error
-	// NoteUnchecked records that records are written to a topic without a check of their ids.
-	NoteUnchecked(topicID [16]byte)
+	leaveUnused(b *Batch)
+	// readBarriers gets the barriers that barrierOf needs.
+	readBarriers(ctx context.Context, all []*Batch) error
+	// SaveUnchecked records that records are written to a topic without a check of their ids.
+	SaveUnchecked(topicID kafkaid.TopicID)
 
-	// The following are called with Keys.mu held.
+	// The following are called with Table.mu held.
 
 	// registerTopic tells the store the name and the window of the topic with this id.
-	registerTopic(topicID [16]byte, kb *Batch)
-	// save saves the outcome of a claim that is over. For fromResponse, see Keys.settle.
-	save(kb *Batch, c *keys.Claim, fromResponse bool)
+	registerTopic(topicID kafkaid.TopicID, b *Batch)
+	// save saves the outcome of a claim that is over. For fromResponse, see Table.settle.
+	save(b *Batch, c *ids.Claim, fromResponse bool)
 	// beforeNewRules is called before the rules' shares of the memory change.
 	beforeNewRules(now int64)
 	// completeSince returns the time since which the store itself has lost no id, in milliseconds.
 	completeSince(now int64) int64
-	// markOf returns the mark of a record key in the batch's partition.
-	markOf(kb *Batch, recordKey uint64) replay.Mark
-	// saveMarks saves some openings or some closings. Keys.marks has them already.
-	saveMarks(kb *Batch, all []replay.Change)
+	// barrierOf returns the barrier of a record key in the batch's partition.
+	barrierOf(b *Batch, recordKey uint64) replay.Barrier
+	// saveBarriers saves some openings or some closings. Table.barriers has them already.
+	saveBarriers(b *Batch, all []replay.Change)
 	// saveUnresolved saves that some free ids are unresolved, for the next process.
-	saveUnresolved(kb *Batch, ids []replay.ShortID)
+	saveUnresolved(b *Batch, ids []replay.ShortID)
 }

@@ -4,42 +4,42 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/dedup/replay"
 )
 
 type withoutServer struct{ *sharedStore }
 
-func (withoutServer) saveMarks(*Batch, []replay.Change) {}
+func (withoutServer) saveBarriers(*Batch, []replay.Change) {}
 
 // An idempotent producer deletes a row, sets it, and deletes it again. The value's id is pending in another slot than
 // the tombstones, which are equal.
 func TestTombstoneFollowsTheValueThatItHasOvertaken(t *testing.T) {
 	const row, tombstone, value = 7, 1, 2
-	first, second := keys.Slot{ProducerID: 1}, keys.Slot{ProducerID: 2}
-	kb := &Batch{}
-	kb.Records = []keys.Record{{Key: keys.Key{1}, Fingerprint: tombstone}, {Key: keys.Key{2}, Fingerprint: value}, {Key: keys.Key{3}, Fingerprint: tombstone}}
-	rows := []keys.Row{{Key: row, Deletes: true}, {Key: row}, {Key: row, Deletes: true}}
-	kb.NewSlot = keys.Slot{ProducerID: 3}
-	kb.Table, _ = keys.Shared(kb.Records, []keys.Held{{Slot: first}, {Slot: second}, {Slot: first}}, kb.NewSlot)
-	kb.LookedUp = true
-	kb.replay = replay.NewMemory(10, 0).FindRepeats(replay.Batch{Records: kb.recordsOf(rows)})
+	first, second := ids.Slot{ProducerID: 1}, ids.Slot{ProducerID: 2}
+	b := &Batch{}
+	b.Records = []ids.Record{{ID: ids.ID{1}, Fingerprint: tombstone}, {ID: ids.ID{2}, Fingerprint: value}, {ID: ids.ID{3}, Fingerprint: tombstone}}
+	rows := []ids.Row{{RecordKey: row, Deletes: true}, {RecordKey: row}, {RecordKey: row, Deletes: true}}
+	b.NewSlot = ids.Slot{ProducerID: 3}
+	b.Known, _ = ids.Shared(b.Records, []ids.Held{{Slot: first}, {Slot: second}, {Slot: first}}, b.NewSlot)
+	b.LookedUp = true
+	b.replay = replay.NewMemory(10, 0).FindRepeats(replay.Batch{Records: b.recordsOf(rows)})
 
-	store := &sharedStore{k: &Keys{}}
-	store.k.store = withoutServer{store}
+	store := &sharedStore{table: &Table{}}
+	store.table.store = withoutServer{store}
 	var log []uint64
-	for !kb.Verdict.Last {
-		store.BeginTurn(kb)
-		kb.Verdict = kb.Table.Submit(kb.Records, kb.NewSlot)
-		if kb.Verdict.Claim == nil {
+	for !b.Verdict.Last {
+		store.BeginTurn(b)
+		b.Verdict = b.Known.Submit(b.Records, b.NewSlot)
+		if b.Verdict.Claim == nil {
 			break
 		}
 		offset := len(log)
-		for _, i := range kb.Verdict.Write {
-			log = append(log, kb.Records[i].Fingerprint)
+		for _, i := range b.Verdict.Write {
+			log = append(log, b.Records[i].Fingerprint)
 		}
-		kb.Table.Found(kb.Verdict.Claim, log[offset:], int64(offset))
-		store.NextTurn(kb, false)
+		b.Known.Found(b.Verdict.Claim, log[offset:], int64(offset))
+		store.NextTurn(b, false)
 	}
 	if want := []uint64{tombstone, tombstone, value, tombstone}; !slices.Equal(log, want) {
 		t.Errorf("the log has %v, want %v", log, want)

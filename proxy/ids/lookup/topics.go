@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/oncegate/oncegate/internal/ids/filling"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/upstream"
@@ -20,7 +21,7 @@ type Topics struct {
 	Cluster *upstream.Cluster
 	Client  *kafkalog.LeaderClient
 	// Seen returns the id that clients were last told, or zero.
-	Seen func(name string) [16]byte
+	Seen func(name string) kafkaid.TopicID
 
 	asking singleflight.Group
 	mu     sync.Mutex
@@ -28,8 +29,8 @@ type Topics struct {
 }
 
 type knownTopic struct {
-	id      [16]byte
-	seen    [16]byte // what Topics.Seen said then
+	id      kafkaid.TopicID
+	seen    kafkaid.TopicID // what Topics.Seen said then
 	askedAt time.Time
 }
 
@@ -47,7 +48,7 @@ var (
 const askTime = 3 * time.Second
 
 // idOf returns the id that a topic has had at some time since then.
-func (t *Topics) idOf(ctx context.Context, name string, since time.Time) ([16]byte, error) {
+func (t *Topics) idOf(ctx context.Context, name string, since time.Time) (kafkaid.TopicID, error) {
 	seen := t.Seen(name)
 	t.mu.Lock()
 	known, _ := t.known.Get(name)
@@ -59,17 +60,17 @@ func (t *Topics) idOf(ctx context.Context, name string, since time.Time) ([16]by
 		select {
 		case answer := <-t.asking.DoChan(name, func() (any, error) { return t.ask(name, seen) }):
 			if answer.Err != nil {
-				return [16]byte{}, answer.Err
+				return kafkaid.NoTopicID, answer.Err
 			}
 			known = answer.Val.(knownTopic)
 		case <-ctx.Done():
-			return [16]byte{}, fmt.Errorf("the brokers don't answer: %w", ctx.Err())
+			return kafkaid.NoTopicID, fmt.Errorf("the brokers don't answer: %w", ctx.Err())
 		}
 	}
 	return known.id, nil
 }
 
-func (t *Topics) ask(name string, seen [16]byte) (known knownTopic, err error) {
+func (t *Topics) ask(name string, seen kafkaid.TopicID) (known knownTopic, err error) {
 	if t.Cluster.Guarded() {
 		return known, errNoLogin
 	}
@@ -79,7 +80,7 @@ func (t *Topics) ask(name string, seen [16]byte) (known knownTopic, err error) {
 	kafka := filling.Kafka{Client: t.Client, Cluster: t.Cluster}
 	if known.id, err = kafka.IDOf(ctx, name); err != nil {
 		return known, fmt.Errorf("the brokers don't answer: %w", err)
-	} else if known.id == [16]byte{} {
+	} else if known.id == kafkaid.NoTopicID {
 		return known, errNoTopic
 	}
 	t.mu.Lock()

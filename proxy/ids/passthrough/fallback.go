@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/dedup/resolver"
 	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/report/notices"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // The resolver can't find out what a slot holds if another broker leads its partition, or if the user may not read
@@ -32,7 +32,7 @@ type Fallback struct {
 
 	pauses  backoff.Pauses
 	began   time.Time // when the batch first waited
-	toFence keys.Slot
+	toFence ids.Slot
 }
 
 // claimTimeout is how long Oncegate waits for the response to the batch that has made a claim. It counts from the
@@ -41,36 +41,36 @@ const claimTimeout = time.Second
 
 // Run closes the slot of a batch's verdict, waits for it, abandons it, or lets the next turn fence it. The batch must not
 // have written into the slot. Afterwards the batch needs a new verdict.
-func (f *Fallback) Run(ctx context.Context, l *Login, kb *idtable.Batch, why resolver.Why) error {
-	closed, err := l.close(ctx, kb)
+func (f *Fallback) Run(ctx context.Context, l *Login, batch *idtable.Batch, why resolver.Why) error {
+	closed, err := l.close(ctx, batch)
 	if closed || err != nil {
 		return err
 	}
-	f.NeedsLookup = f.wait(ctx, time.UnixMilli(kb.Verdict.Claim.At))
-	slot := kb.Verdict.Claim.Slot
-	canFence := why == resolver.Unreadable && slot.Partition == kb.Producer.Partition
+	f.NeedsLookup = f.wait(ctx, time.UnixMilli(batch.Verdict.Claim.At))
+	slot := batch.Verdict.Claim.Slot
+	canFence := why == resolver.Unreadable && slot.Partition == batch.Producer.Partition
 	switch {
 	case f.NeedsLookup, ctx.Err() != nil:
-	case canFence && l.keys.MayGetOldValue(kb, kb.Raw):
+	case canFence && l.table.MayGetOldValue(batch, batch.Raw):
 		f.toFence = slot
 	default:
-		f.Abandon(l, kb, why)
+		f.Abandon(l, batch, why)
 	}
 	return ctx.Err()
 }
 
 // MustFence reports whether the slot of a batch's verdict has to be fenced, and then abandoned.
-func (f *Fallback) MustFence(kb *idtable.Batch) bool {
-	return !kb.Verdict.Sure && kb.Verdict.Claim.Slot == f.toFence
+func (f *Fallback) MustFence(batch *idtable.Batch) bool {
+	return !batch.Verdict.Sure && batch.Verdict.Claim.Slot == f.toFence
 }
 
 // CloseUnused closes the slot of a batch's verdict if the batch has claimed that slot, and has freed other ids
 // since. The slot's records come after those with the freed ids, so they must not be stored first.
-func (l *Login) CloseUnused(ctx context.Context, kb *idtable.Batch) (closed bool, err error) {
-	if !kb.SlotUnreadable || !slices.Contains(kb.UnusedSlots, kb.Verdict.Claim.Slot) {
+func (l *Login) CloseUnused(ctx context.Context, batch *idtable.Batch) (closed bool, err error) {
+	if !batch.SlotUnreadable || !slices.Contains(batch.UnusedSlots, batch.Verdict.Claim.Slot) {
 		return false, nil
 	}
-	return l.close(ctx, kb)
+	return l.close(ctx, batch)
 }
 
 // wait pauses if a claim is recent, and reports whether it did. The first pause does not depend on the claim's time,
@@ -91,26 +91,26 @@ func (f *Fallback) wait(ctx context.Context, claimed time.Time) bool {
 }
 
 // close closes the verdict's slot and frees its ids, if the shared store knows of no writer there.
-func (l *Login) close(ctx context.Context, kb *idtable.Batch) (closed bool, err error) {
-	ownsSlot := kb.UseSlot(kb.Verdict.Claim.Slot)
+func (l *Login) close(ctx context.Context, batch *idtable.Batch) (closed bool, err error) {
+	ownsSlot := batch.UseSlot(batch.Verdict.Claim.Slot)
 	if ownsSlot {
-		l.store.Refused(kb)
+		l.store.Refused(batch)
 	}
-	closed, err = l.store.CloseSlot(ctx, kb)
+	closed, err = l.store.CloseSlot(ctx, batch)
 	if closed && err == nil {
-		l.keys.NoteSlotFingerprints(kb, nil, step.UnknownOffset)
-		kb.SlotUnreadable = true
+		l.table.SettleByFingerprints(batch, nil, step.UnknownOffset)
+		batch.SlotUnreadable = true
 	}
 	return closed, err
 }
 
 // Abandon lets the records of a batch's verdict be stored again, and gives a notice that says why.
-func (f *Fallback) Abandon(l *Login, kb *idtable.Batch, why resolver.Why) {
-	kb.SlotUnreadable = true
-	n := l.store.Abandon(kb)
-	l.keys.NoteUnresolved(kb, kb.Raw)
+func (f *Fallback) Abandon(l *Login, batch *idtable.Batch, why resolver.Why) {
+	batch.SlotUnreadable = true
+	n := l.store.Abandon(batch)
+	l.table.SaveUnresolved(batch, batch.Raw)
 	if n > 0 {
-		l.client.Common.Stats.KeysUnchecked.Add(uint64(n))
+		l.client.Common.Stats.IDsUnchecked.Add(uint64(n))
 		kind := notice.SlotUnknown
 		switch {
 		case why == resolver.Elsewhere:
@@ -118,6 +118,6 @@ func (f *Fallback) Abandon(l *Login, kb *idtable.Batch, why resolver.Why) {
 		case why != resolver.NotShown && l.IsPassthrough():
 			kind = notice.SlotUnreadable
 		}
-		l.client.NoticeOnce(notices.Notice{Kind: kind, Topic: kb.Topic})
+		l.client.NoticeOnce(notices.Notice{Kind: kind, Topic: batch.Topic})
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/ask"
+	"github.com/oncegate/oncegate/proxy/step/ask"
 	. "github.com/oncegate/oncegate/proxy/test/steptest"
 )
 
@@ -71,12 +71,12 @@ func TestClientGetsTheBrokersErrorCode(t *testing.T) {
 
 // The same holds if Oncegate's own user lacks that right.
 func TestJoiningNeedsReadForOncegatesUser(t *testing.T) {
-	k, err := idtable.New(idtable.Config{Rules: []idtable.Rule{}, Window: time.Hour, Bytes: 1 << 20})
+	table, err := idtable.New(idtable.Config{Rules: []idtable.Rule{}, Window: time.Hour, Bytes: 1 << 20})
 	Expect(t, "error", err, nil)
 	for rights, want := range map[int32]bool{readWrite: true, writeOnly: false} {
 		l := logIn(t, rights, Sequenced(7, 0, "a"))
 		l.client.SASLPassthrough.Store(false)
-		l.store = k.KeyStore()
+		l.store = table.Claims()
 		joins, err := l.CheckJoin(&l.view.Partitions[0], func() bool { return true })
 		Expect(t, "error", err, nil)
 		Expect(t, "joined", joins, want)

@@ -17,7 +17,7 @@ const (
 	ByProducerID      // with the client's own producer id
 	ByBroker          // the same, but only the broker answers retries
 	ByStamp           // with a producer id of Oncegate's
-	ByKey             // by the ids of their messages
+	ByID              // by the ids of their messages
 	InTransaction     // the broker protects them
 	NotAnswered       // unprotected: acks=0
 	StampIsOff        // unprotected: they have no producer id, and none is added

@@ -4,9 +4,9 @@ package stopwatch
 import (
 	"time"
 
-	"github.com/oncegate/oncegate/proxy/produce/clock"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/clock"
 )
 
 // TimedEach says that one in so many Produce requests of a session is timed. Reading the clock for each

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // checks remembers which of a client's connections were checked for their end in the current period. A check takes

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // Writer is one client: all connections with the same user, client id and host. Receipts identify

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
 // A client writes to a partition over several connections. As long as another one may be open,

@@ -5,6 +5,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/store/journal"
 )
 
@@ -15,7 +16,7 @@ import (
 // The name or the topic id may be unknown.
 type Topic struct {
 	Name    string
-	ID      [16]byte
+	ID      kafkaid.TopicID
 	Cluster uint64 // a digest of the cluster's id, if ID is unknown
 }
 
@@ -31,7 +32,7 @@ func journalEntry(at stamp.Place, topic Topic, slot stamp.Slot, now int64) journ
 // needs the topic's name and topic id, to check that the topic is still the same.
 func (r *Table) Sending(b *Batch, at journal.Position, topic Topic, now int64, mayResend bool, bytes []byte, chunk *frame.Chunk) {
 	entry := journalEntry(b.Place, topic, b.Slot, now)
-	mayResend = mayResend && topic.Name != "" && topic.ID != [16]byte{}
+	mayResend = mayResend && topic.Name != "" && topic.ID != kafkaid.NoTopicID
 	b.forget() // a note of an earlier attempt would outlive the client's success
 	b.topic, b.note = topic, r.cfg.Journal.SentAt(&entry, at, mayResend, bytes, chunk)
 }

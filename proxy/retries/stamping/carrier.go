@@ -2,8 +2,8 @@ package stamping
 
 import (
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 	"github.com/oncegate/oncegate/proxy/writer"
 )
 

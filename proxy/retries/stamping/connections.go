@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/proxy/conn/endpoint"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
 	"github.com/oncegate/oncegate/proxy/retries/connections"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 	"github.com/oncegate/oncegate/proxy/writer"
 )
 

@@ -7,9 +7,9 @@ import (
 
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/proxy/produce/clock"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/retries/connections"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/clock"
 )
 
 // A connection that was alone must notice a newer one, even if its partition was forgotten meanwhile.

@@ -10,9 +10,9 @@ import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/backoff"
 	"github.com/oncegate/oncegate/internal/socket/peer"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 	"github.com/oncegate/oncegate/proxy/writer"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )

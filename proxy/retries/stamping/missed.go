@@ -3,8 +3,8 @@ package stamping
 import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/frame"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // Only the relay knows which responses have reached the client. It calls the methods in this file, which make

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 	"github.com/oncegate/oncegate/proxy/writer"
 )
 

@@ -7,12 +7,13 @@ import (
 	"github.com/IBM/sarama"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/ask"
-	"github.com/oncegate/oncegate/proxy/produce/step"
-	"github.com/oncegate/oncegate/proxy/produce/topics"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/ask"
+	"github.com/oncegate/oncegate/proxy/step/topics"
 	"github.com/oncegate/oncegate/proxy/writer"
 )
 
@@ -247,7 +248,7 @@ func (s *Step) RefuseRetries(p *step.Request) {
 // hasTopicID reports whether the topic id of batch i is known.
 func (s *Step) hasTopicID(i int) bool {
 	part := &s.view.Partitions[i]
-	return s.client.Topics.ID(part.Topic, part.TopicID) != [16]byte{}
+	return s.client.Topics.ID(part.Topic, part.TopicID) != kafkaid.NoTopicID
 }
 
 // copiesOf returns the copies whose receipts were claimed, without duplicates.

@@ -8,7 +8,7 @@ import (
 	"github.com/oncegate/oncegate/dedup/resolver"
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // If a retry has only some records of its first attempt, the log has to show what the slot holds. The connection waits

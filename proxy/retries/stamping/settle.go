@@ -10,13 +10,14 @@ import (
 	"github.com/oncegate/oncegate/dedup/produceerr"
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/frame"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/internal/store/journal"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/report/notices"
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/proxy/writer"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
@@ -56,7 +57,7 @@ func (s *Step) Stamped(part *writer.Part) {
 
 // topicOf returns how the journal names the topic of a part.
 func (s *Step) topicOf(part *writer.Part) receipts.Topic {
-	if part.To.TopicID == [16]byte{} {
+	if part.To.TopicID == kafkaid.NoTopicID {
 		return s.client.Topics.Describe([]byte(part.To.Name), part.To.TopicID)
 	}
 	return receipts.Topic{Name: part.To.Name, ID: part.To.TopicID}

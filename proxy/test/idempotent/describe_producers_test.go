@@ -156,9 +156,9 @@ func TestOldSequenceWithOtherContent(t *testing.T) {
 
 // An idempotent client writes to a topic with keys and to another one over one connection. The
 // race detector watches.
-func TestTopicsWithAndWithoutKeys(t *testing.T) {
+func TestTopicsWithAndWithoutIDs(t *testing.T) {
 	t.Parallel()
-	r := NewKeyedRig(t, func(c *proxy.Config) { c.Keys.Rules[0].Topics = Topic })
+	r := NewRuledRig(t, func(c *proxy.Config) { c.IDs.Rules[0].Topics = Topic })
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "other", NumPartitions: 1, ReplicationFactor: 1}}
 	Expect(t, "create", r.Direct(t).Ask(create).(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode, 0)

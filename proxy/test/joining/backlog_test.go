@@ -19,12 +19,12 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/batches"
 )
 
-func withoutRules(c *proxy.Config) { c.Keys.Rules = nil }
+func withoutRules(c *proxy.Config) { c.IDs.Rules = nil }
 
 // backlog has more requests than are in flight one by one. On a new connection, the first one waits for a producer
 // id. So it goes alone, and the others have arrived by then.
@@ -124,7 +124,7 @@ func TestABacklogWithRecordsWithoutIDsIsJoined(t *testing.T) {
 			Expect(t, "requests upstream", r.Produces.Load(), 1)
 			Expect(t, "offsets beside a repeat", offsetsOf(r.Dial(t).Burst(Singles(-1, -1, "f X a Y g h i")...)), []int64{8, 9, 0, 10, 11, 12, 13})
 			Expect(t, "log", r.Values(t), "aXbYcZdefXYghi")
-			Expect(t, "records without an id", r.Stats().Keyless.Load(), 5)
+			Expect(t, "records without an id", r.Stats().WithoutID.Load(), 5)
 		}
 	})
 }

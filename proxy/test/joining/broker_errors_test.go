@@ -83,7 +83,7 @@ func TestUncheckedPartsLackWhatIsStored(t *testing.T) {
 	c.Burst(Singles(0, -1, "a b ac")...)
 	c.CaughtUp()
 	Expect(t, "log", r.Values(t), "abc")
-	Expect(t, "unchecked records", r.Stats().KeysUnchecked.Load(), 2)
+	Expect(t, "unchecked records", r.Stats().IDsUnchecked.Load(), 2)
 }
 
 // failOnce makes the outcome of the next Produce request unknown. It is not stored.

@@ -129,7 +129,7 @@ func TestLastValueBehindAnEnd(t *testing.T) {
 func TestLastValueBehindAKey(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, func(c *proxy.Config) {
-		c.Keys = idtable.Config{Rules: []idtable.Rule{{Topics: "ord*", By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
+		c.IDs = idtable.Config{Rules: []idtable.Rule{{Topics: "ord*", By: records.ByHeader, Header: "id"}}, Window: time.Hour, Bytes: 1 << 20}
 	})
 	abandon(r, t, produceValue(1, "1", -1, 0), func() {})
 	record := kmsg.Record{Key: []byte("k"), Value: []byte("2"), Headers: []kmsg.Header{{Key: "id", Value: []byte("x")}}}

@@ -196,7 +196,7 @@ func TestErrorsAboutTheStampStayInside(t *testing.T) {
 }
 
 // The same for records with keys. They get a new slot at once.
-func TestForgottenStampOfKeys(t *testing.T) {
+func TestForgottenStampOfIDs(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, ByContent)
 	r.Insist(t, Plain(0, "a", Recent))

@@ -16,8 +16,8 @@ import (
 	"github.com/oncegate/oncegate/proxy/conn/listen"
 	"github.com/oncegate/oncegate/proxy/conn/relay"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // Parts are the unexported parts of a proxy. Tests wait for their states, and move their time on.
@@ -30,7 +30,7 @@ type Parts struct {
 	Listeners      *listen.Listeners
 	Memory         *budget.Budget
 	Receipts       *receipts.Table
-	Keys           *idtable.Keys
+	IDs            *idtable.Table
 	Ends           *peer.Watch
 	ConnGeneration *atomic.Uint64
 	Handshakes     *atomic.Int64
@@ -49,7 +49,7 @@ func PartsOf(p *proxy.Proxy) Parts {
 		Listeners:      *field[*listen.Listeners](p, "listeners"),
 		Memory:         *field[*budget.Budget](p, "budget"),
 		Receipts:       *field[*receipts.Table](p, "receipts"),
-		Keys:           *field[*idtable.Keys](p, "keys"),
+		IDs:            *field[*idtable.Table](p, "keys"),
 		Ends:           *field[*peer.Watch](p, "ends"),
 		ConnGeneration: field[atomic.Uint64](p, "connGeneration"),
 		Handshakes:     field[atomic.Int64](p, "handshakes"),

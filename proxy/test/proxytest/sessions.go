@@ -10,7 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy/conn/relay"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // Session opens a session up. Tests wait for its states and hold its locks, to force an order of events.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/frame"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/test/kit/batches"
 )
 

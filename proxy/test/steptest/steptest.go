@@ -11,15 +11,16 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/oncegate/oncegate/dedup"
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/proxy/conn/endpoint"
-	"github.com/oncegate/oncegate/proxy/produce/ask"
-	"github.com/oncegate/oncegate/proxy/produce/clock"
-	"github.com/oncegate/oncegate/proxy/produce/step"
 	"github.com/oncegate/oncegate/proxy/retries/connections"
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
 	"github.com/oncegate/oncegate/proxy/stats"
+	"github.com/oncegate/oncegate/proxy/step"
+	"github.com/oncegate/oncegate/proxy/step/ask"
+	"github.com/oncegate/oncegate/proxy/step/clock"
 	"github.com/oncegate/oncegate/proxy/track/windows"
 	"github.com/oncegate/oncegate/upstream"
 )
@@ -27,7 +28,7 @@ import (
 // Topic is the only topic, and TopicID its id at first.
 const Topic = "orders"
 
-var TopicID = [16]byte{1}
+var TopicID = kafkaid.TopicID{1}
 
 // Version is the version of the Produce requests.
 const Version = 9
@@ -40,7 +41,7 @@ type World struct {
 	Writers  connections.Table
 	Ends     *peer.Watch
 	// TopicID is the id that the broker returns. Change it to create the topic again.
-	TopicID [16]byte
+	TopicID kafkaid.TopicID
 
 	t        *testing.T
 	endpoint *endpoint.Endpoint

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/dedup"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaerr"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // maxListedProducers is roughly how many producers one DescribeProducers response should list. Some partitions

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/produce/step"
+	"github.com/oncegate/oncegate/proxy/step"
 	"github.com/oncegate/oncegate/proxy/test/steptest"
 )
 

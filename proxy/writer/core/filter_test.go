@@ -6,7 +6,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/model"
 )
 
-// The model's filter writes all parts that it holds into one slot. dedup/keys has the model of what it may skip.
+// The model's filter writes all parts that it holds into one slot. dedup/ids has the model of what it may skip.
 
 // ownBatch is the handle of the filter's batch.
 const ownBatch = -1

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 )
 
 // Table has the partitions whose followers lag. The zero value is empty.
@@ -22,7 +24,7 @@ type Table struct {
 // Leader stands for those partitions of a topic that one broker leads.
 type Leader struct {
 	Topic   string
-	TopicID [16]byte
+	TopicID kafkaid.TopicID
 	Node    int32 // −1 for a bootstrap address
 }
 

@@ -53,7 +53,7 @@ func TestAuditTellsWhatARuleWouldDo(t *testing.T) {
 		{"compacted", "record-key", "0", 2, 0, "is not enforced there"},
 	} {
 		r := clitest.AuditJSON(t, broker, c.topic, "--by", c.by, "--window", c.window)
-		if r.Found(scan.DuplicateByKey) != c.found || r.Rule.LeftOut != c.leftOut || !strings.Contains(r.String(), c.note) {
+		if r.Found(scan.DuplicateByID) != c.found || r.Rule.LeftOut != c.leftOut || !strings.Contains(r.String(), c.note) {
 			t.Errorf("%+v: %+v\n%v", c, r.Rule, &r)
 		}
 	}

@@ -58,8 +58,8 @@ func TestAuditCountsWhatEnforceLeavesOut(t *testing.T) {
 	for i, by := range checks {
 		clitest.Produce(t, gate, topics[i+1], all...)
 		before, after := clitest.AuditJSON(t, broker, "direct", "--by", by), clitest.AuditJSON(t, broker, topics[i+1], "--by", by)
-		leftOut, found := before.Records-after.Records, before.Found(scan.DuplicateByKey)
-		if leftOut == 0 || found != leftOut || before.Rule.LeftOut != leftOut || after.Found(scan.DuplicateByKey) != 0 || before.Keyless != after.Keyless {
+		leftOut, found := before.Records-after.Records, before.Found(scan.DuplicateByID)
+		if leftOut == 0 || found != leftOut || before.Rule.LeftOut != leftOut || after.Found(scan.DuplicateByID) != 0 || before.WithoutID != after.WithoutID {
 			t.Errorf("%s: Oncegate has left out %d records. Without it:\n%v\nWith it:\n%v", by, leftOut, &before, &after)
 		}
 		if by == "json:id" && !strings.Contains(before.String(), "so it may skip fewer") {

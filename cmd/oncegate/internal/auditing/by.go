@@ -16,10 +16,10 @@ func (f *auditFlags) parseBy(by string) error {
 	o := &f.options
 	if by == "" {
 		o.Sequence, o.SpareTombstones = true, true
-		o.Content = o.KeyHeader == "" // otherwise the id shows duplicates
+		o.Content = o.IDHeader == "" // otherwise the id shows duplicates
 		return nil
 	}
-	hasHeaderFlag, byHeader := o.KeyHeader != "", false
+	hasHeaderFlag, byHeader := o.IDHeader != "", false
 	for _, word := range splitChecks(by) {
 		if plain, err := input.Word(word, "sequence", "content", "key"); err == nil {
 			word = plain
@@ -30,12 +30,12 @@ func (f *auditFlags) parseBy(by string) error {
 			o.Sequence = true
 		case word == "content":
 			o.Content = true
-		case word == "key" && (hasHeaderFlag || o.KeyHeader != "" || strings.Contains(by, "header:")):
+		case word == "key" && (hasHeaderFlag || o.IDHeader != "" || strings.Contains(by, "header:")):
 			byHeader = true
-		case isHeader && o.KeyHeader != "" && o.KeyHeader != header:
+		case isHeader && o.IDHeader != "" && o.IDHeader != header:
 			return fmt.Errorf("--by %s: only one header can be checked; for an id of several, join them by +", by)
 		case isHeader:
-			byHeader, o.KeyHeader = true, header
+			byHeader, o.IDHeader = true, header
 		default:
 			id, err := identity.Parse(strings.TrimPrefix(word, "rule:"))
 			if err != nil {
@@ -48,9 +48,9 @@ func (f *auditFlags) parseBy(by string) error {
 		}
 	}
 	switch {
-	case o.Identity != nil && o.KeyHeader != "":
-		return fmt.Errorf("--by %s: only one identity can be checked; for an id of several parts, write %s+header:%s", by, o.Identity, o.KeyHeader)
-	case byHeader && o.KeyHeader == "":
+	case o.Identity != nil && o.IDHeader != "":
+		return fmt.Errorf("--by %s: only one identity can be checked; for an id of several parts, write %s+header:%s", by, o.Identity, o.IDHeader)
+	case byHeader && o.IDHeader == "":
 		return fmt.Errorf("--by %s: only one identity can be checked; for an id of several parts, join them by +", by)
 	case !byHeader && hasHeaderFlag:
 		return fmt.Errorf("--key-header needs key among the checks: --by %s,key", by)
@@ -92,7 +92,7 @@ func namesHeader(word string) (name string, ok bool) {
 // parseDeliveries must be called after parseBy.
 func (f *auditFlags) parseDeliveries(names string) error {
 	from := "--delivery-headers"
-	readsIDs := f.options.KeyHeader != "" || f.options.Identity != nil || f.suggest
+	readsIDs := f.options.IDHeader != "" || f.options.Identity != nil || f.suggest
 	switch {
 	case !readsIDs && names != "":
 		return errors.New("--delivery-headers needs --by header:NAME or another identity, or --suggest")

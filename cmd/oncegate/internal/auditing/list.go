@@ -51,13 +51,13 @@ func (f *auditFlags) compareAsTheRule(stderr io.Writer) {
 // content is left out unless they ask for it: it may be a payment of its own.
 func listDuplicates(ctx context.Context, auditor *scan.Auditor, f *auditFlags, stdout, stderr io.Writer) error {
 	out, err := export.NewWriter(stdout, export.Options{
-		Topic:     f.topic,
-		CSV:       f.listsCSV,
-		Content:   f.withContent,
-		Differs:   f.withDiffering,
-		Identity:  f.options.Identity,
-		KeyHeader: f.options.KeyHeader,
-		Registry:  f.options.Registry,
+		Topic:    f.topic,
+		CSV:      f.listsCSV,
+		Content:  f.withContent,
+		Differs:  f.withDiffering,
+		Identity: f.options.Identity,
+		IDHeader: f.options.IDHeader,
+		Registry: f.options.Registry,
 	})
 	if err != nil {
 		return err

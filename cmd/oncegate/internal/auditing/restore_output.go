@@ -30,7 +30,7 @@ func (f *restoreFlags) listLetters(ctx context.Context, s *restoreSession, stdou
 	describe := func(l *restore.Letter) (string, error) {
 		id, err := ids.Readable(ctx, &l.Record)
 		kind := "repeat"
-		if l.MarkedConflict {
+		if l.IsFlagged {
 			kind = "conflict"
 		}
 		return fmt.Sprintf("%s %s, dead letter %v of %s, taken for a %s", f.identity(), idtext.Shown(id), l.Address, idtext.Shown(idtext.Time(l.Time)), kind), err

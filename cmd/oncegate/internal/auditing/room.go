@@ -32,7 +32,7 @@ func heapLimit(memory int64) int64 {
 // fitMemory sets the memory of the checks for a topic.
 func (f *auditFlags) fitMemory(t *audit.Topic) (err error) {
 	o := &f.options
-	onlySequences := o.Identity == nil && o.KeyHeader == "" && !o.Content
+	onlySequences := o.Identity == nil && o.IDHeader == "" && !o.Content
 	o.Memory, err = room{
 		needed:    o.MemoryFor(t.Total()),
 		isAtMost:  t.Compacted() || onlySequences,

@@ -27,8 +27,8 @@ type Machine struct {
 	// which often uses these ports itself. So a port that is in use only causes a warning.
 	DefaultPorts bool
 
-	StateDir      string
-	Batches, Keys journal.Config // the parts of StateDir; an unused part has no Dir
+	StateDir     string
+	Batches, IDs journal.Config // the parts of StateDir; an unused part has no Dir
 }
 
 // Machine adds what would keep Oncegate from starting on this machine. If Kafka was called before,
@@ -89,8 +89,8 @@ func (r *Report) checkStateDir(m *Machine, ownState bool) {
 	if m.Batches.Dir != "" {
 		room, err = journal.Probe(m.Batches)
 	}
-	if err == nil && m.Keys.Dir != "" {
-		err = journal.ProbeKeys(m.Keys)
+	if err == nil && m.IDs.Dir != "" {
+		err = journal.ProbeIDs(m.IDs)
 	}
 	text := fmt.Sprintf("STATE_DIR=%s can't be used: %v", m.StateDir, err)
 	inUse := errors.Is(err, journal.ErrInUse)

@@ -16,10 +16,10 @@ import (
 )
 
 // This file warns of recent conflicts that are not in their topic. It sees those that are not counted as open: their letters
-// are not marked, or their rule keeps none open.
+// are not flagged, or their rule keeps none open.
 
 // checkMissing takes the result of checkOpen.
-func (c *checker) checkMissing(ctx context.Context, isCounted map[*config.KeyRule]bool) {
+func (c *checker) checkMissing(ctx context.Context, isCounted map[*config.Rule]bool) {
 	var all []*skipped
 	isRead := make(map[string]bool)
 	for n := range c.plan.Rules {
@@ -48,7 +48,7 @@ func (c *checker) checkMissing(ctx context.Context, isCounted map[*config.KeyRul
 	ctx, cancel = c.timeForLetters(ctx)
 	defer cancel()
 	for _, s := range all {
-		if s.marked+s.unmarked > 0 {
+		if s.flagged+s.unflagged > 0 {
 			c.checkRecent(ctx, s, isCounted[s.rule])
 		}
 	}
@@ -77,11 +77,11 @@ func (c *checker) timeForLetters(ctx context.Context) (context.Context, context.
 }
 
 // adviceOnUnread says what to do if a rule's dead letters could not be read.
-func adviceOnUnread(rule *config.KeyRule) string {
+func adviceOnUnread(rule *config.Rule) string {
 	return "run the check with --strict, which has no time limit; its user needs READ on " + rule.DeadLetter
 }
 
-func (c *checker) noteUnread(rule *config.KeyRule, err error) {
+func (c *checker) noteUnread(rule *config.Rule, err error) {
 	if slices.Contains(c.unread, rule.DeadLetter) {
 		return
 	}
@@ -106,23 +106,23 @@ func (c *checker) checkRecent(ctx context.Context, s *skipped, isCounted bool) {
 	if err != nil {
 		c.Note(fmt.Sprintf("the skipped repeats of %s were not compared with their originals: %s", s.topic, whyUnread(err)), "run the check again; its user needs READ on the topic")
 	}
-	a, markedErr, unmarkedErr := c.compareRecent(ctx, s, isCounted, hasLost)
-	markedErr, unmarkedErr = setup.WithCause(ctx, markedErr), setup.WithCause(ctx, unmarkedErr)
-	c.checkLost(s, a, hasLost, cmp.Or(unmarkedErr, markedErr))
+	a, flaggedErr, unflaggedErr := c.compareRecent(ctx, s, isCounted, hasLost)
+	flaggedErr, unflaggedErr = setup.WithCause(ctx, flaggedErr), setup.WithCause(ctx, unflaggedErr)
+	c.checkLost(s, a, hasLost, cmp.Or(unflaggedErr, flaggedErr))
 	comparesAll := c.conflictsCommand(s.rule, s.topic) + " compares all"
 	switch {
-	case markedErr == nil || s.marked == 0:
+	case flaggedErr == nil || s.flagged == 0:
 	case isCounted:
-		c.Note(fmt.Sprintf("the recent conflicts were not compared with %s: %s", s.topic, whyUnread(markedErr)), comparesAll)
+		c.Note(fmt.Sprintf("the recent conflicts were not compared with %s: %s", s.topic, whyUnread(flaggedErr)), comparesAll)
 	default:
-		warn(fmt.Sprintf("conflicts since %s that may not be in %s: %d; they were not compared with it: %s", since, s.topic, s.marked, whyUnread(markedErr)), do)
+		warn(fmt.Sprintf("conflicts since %s that may not be in %s: %d; they were not compared with it: %s", since, s.topic, s.flagged, whyUnread(flaggedErr)), do)
 	}
-	if unmarkedErr != nil && s.unmarked > 0 {
+	if unflaggedErr != nil && s.unflagged > 0 {
 		say := c.Note
 		if c.plan.ReadsAll && !s.rule.DropConflicts {
 			c.hasUncompared, say = true, c.warnOfUnseen
 		}
-		say(fmt.Sprintf("the recent dead letters were not compared with %s: %s", s.topic, whyUnread(unmarkedErr)), comparesAll)
+		say(fmt.Sprintf("the recent dead letters were not compared with %s: %s", s.topic, whyUnread(unflaggedErr)), comparesAll)
 	}
 	if len(a.missing) > 0 {
 		warn(fmt.Sprintf("conflicts since %s that are not in %s: %d, at %s in %s", since, s.topic, len(a.missing), fields.Some(a.missing), s.rule.DeadLetter), do)

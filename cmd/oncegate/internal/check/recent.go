@@ -12,45 +12,45 @@ import (
 	"github.com/oncegate/oncegate/internal/config"
 )
 
-// This file compares the recent dead letters with their topic. The proxy marks nearly each conflict, but not one whose original
-// it could not read, and it warns of that only while it runs. So a strict check compares all unmarked letters. Any other does
+// This file compares the recent dead letters with their topic. The proxy flags nearly each conflict, but not one whose original
+// it could not read, and it warns of that only while it runs. So a strict check compares all unflagged letters. Any other does
 // so only for a small topic, since that would slow down each check of a healthy setup.
 
 // minRecent is how long a conflict counts as recent, unless its rule's window is longer. The warning has to end, since a
 // user may decide to leave a conflict out.
 const minRecent = 24 * time.Hour
 
-func recentSince(rule *config.KeyRule, now time.Time) time.Time {
+func recentSince(rule *config.Rule, now time.Time) time.Time {
 	return now.Add(-max(minRecent, rule.IDWindow()))
 }
 
 // recent describes the recent dead letters of one topic.
 type recent struct {
-	since            time.Time
-	need             restore.Need
-	marked, unmarked int
-	markedAt         []audit.Place  // of the first smallTopic
-	repeats          sampledRepeats // of the unmarked ones
+	since              time.Time
+	need               restore.Need
+	flagged, unflagged int
+	flaggedAt          []audit.Place  // of the first smallTopic
+	repeats            sampledRepeats // of the unflagged ones
 
 	survey *restore.Survey // nil until it is needed
-	sieve  *restore.Sieve  // nil until there is an unmarked one
+	sieve  *restore.Sieve  // nil until there is an unflagged one
 	err    error           // why the sieve lacks some
 }
 
-// addRecent counts a letter if it is recent. It reports whether it is a recent one that is not marked.
-func (r *recent) addRecent(l *restore.Letter) (isUnmarked bool) {
+// addRecent counts a letter if it is recent. It reports whether it is a recent one that is not flagged.
+func (r *recent) addRecent(l *restore.Letter) (isUnflagged bool) {
 	if l.Time < r.since.UnixMilli() {
 		return false
 	}
 	r.need.Add(l)
-	if !l.MarkedConflict {
-		r.unmarked++
+	if !l.IsFlagged {
+		r.unflagged++
 		r.repeats.add(&l.Letter)
 		return true
 	}
-	r.marked++
-	if r.marked <= smallTopic {
-		r.markedAt = append(r.markedAt, l.At)
+	r.flagged++
+	if r.flagged <= smallTopic {
+		r.flaggedAt = append(r.flaggedAt, l.At)
 	}
 	return false
 }
@@ -70,7 +70,7 @@ func (c *checker) conflictsSurvey(ctx context.Context, s *skipped) (*restore.Sur
 }
 
 func (c *checker) addToSieve(ctx context.Context, s *skipped, letters []restore.Letter) {
-	if s.err == nil && !c.plan.ReadsAll && s.unmarked > smallTopic {
+	if s.err == nil && !c.plan.ReadsAll && s.unflagged > smallTopic {
 		s.err, s.sieve = errTooMany, nil
 	}
 	if s.err != nil {
@@ -110,8 +110,8 @@ type absent struct {
 }
 
 // compareRecent compares the letters that are worth it. hasLost says that Kafka has lost the original of one. The errors are
-// those for the marked letters, and for the others.
-func (c *checker) compareRecent(ctx context.Context, s *skipped, isCounted, hasLost bool) (a absent, markedErr, unmarkedErr error) {
+// those for the flagged letters, and for the others.
+func (c *checker) compareRecent(ctx context.Context, s *skipped, isCounted, hasLost bool) (a absent, flaggedErr, unflaggedErr error) {
 	survey, err := c.conflictsSurvey(ctx, s)
 	if err != nil {
 		return a, err, err
@@ -124,37 +124,37 @@ func (c *checker) compareRecent(ctx context.Context, s *skipped, isCounted, hasL
 	}
 	var letters []audit.Place
 	switch {
-	case s.unmarked == 0:
+	case s.unflagged == 0:
 	case !comparesAll:
-		c.Note(fmt.Sprintf("recent dead letters that Oncegate took for true repeats, and that were not compared with %s, since that takes long: %d", s.topic, s.unmarked),
+		c.Note(fmt.Sprintf("recent dead letters that Oncegate took for true repeats, and that were not compared with %s, since that takes long: %d", s.topic, s.unflagged),
 			"a conflict may be among them if compare= has changed lately; --strict compares all")
-		if s.marked == 0 || isCounted {
+		if s.flagged == 0 || isCounted {
 			return a, nil, nil
 		}
 	case s.err != nil:
-		unmarkedErr = s.err
+		unflaggedErr = s.err
 	default:
-		unmarkedErr = s.sieve.Sift(ctx)
+		unflaggedErr = s.sieve.Sift(ctx)
 		letters = s.sieve.Left
 	}
-	// Without the decisions, an unmarked conflict that was dismissed counts as missing. That ends when it is no longer recent.
-	markedErr = s.readDecisions(ctx, survey)
-	if s.marked > smallTopic {
-		markedErr = errTooMany
+	// Without the decisions, an unflagged conflict that was dismissed counts as missing. That ends when it is no longer recent.
+	flaggedErr = s.readDecisions(ctx, survey)
+	if s.flagged > smallTopic {
+		flaggedErr = errTooMany
 	}
-	if markedErr == nil {
-		letters = slices.Concat(letters, s.markedAt)
+	if flaggedErr == nil {
+		letters = slices.Concat(letters, s.flaggedAt)
 	}
 	err = survey.ReviewSome(ctx, letters, func(l *restore.Letter, v restore.Verdict) error {
 		a.add(l, v, isCounted)
 		return nil
 	})
-	return a, cmp.Or(markedErr, err), cmp.Or(unmarkedErr, err)
+	return a, cmp.Or(flaggedErr, err), cmp.Or(unflaggedErr, err)
 }
 
 // isSmall reports whether all recent letters can be compared at once.
 func (s *skipped) isSmall(ctx context.Context, req restore.Request) (bool, error) {
-	if s.marked+s.unmarked > smallTopic {
+	if s.flagged+s.unflagged > smallTopic {
 		return false, nil
 	}
 	if req.Topic.Total() <= smallTopic {
@@ -164,11 +164,11 @@ func (s *skipped) isSmall(ctx context.Context, req restore.Request) (bool, error
 	return offsets <= smallTopic, err
 }
 
-// add takes the verdict on a letter. isCounted says that the marked ones are among the open conflicts, unless they are decided.
+// add takes the verdict on a letter. isCounted says that the flagged ones are among the open conflicts, unless they are decided.
 func (a *absent) add(l *restore.Letter, v restore.Verdict, isCounted bool) {
 	switch {
 	case l.IsSettled:
-	case isCounted && l.MarkedConflict && l.Standing.Decision == nil && v != restore.Lost:
+	case isCounted && l.IsFlagged && l.Standing.Decision == nil && v != restore.Lost:
 	case v == restore.Missing, v == restore.Outdated, v == restore.Untraceable:
 		a.missing = append(a.missing, l.At.String())
 	case v == restore.Lost:
@@ -176,7 +176,7 @@ func (a *absent) add(l *restore.Letter, v restore.Verdict, isCounted bool) {
 			a.lostSince = at
 		}
 		a.lost++
-	case l.MarkedConflict && (v == restore.Expired || v == restore.Unknown):
+	case l.IsFlagged && (v == restore.Expired || v == restore.Unknown):
 		a.uncompared = append(a.uncompared, l.At.String())
 	}
 }

@@ -94,7 +94,7 @@ func (c *checker) checkSampled(ctx context.Context, s *skipped) (hasLost bool, e
 		}
 	}
 	t.Ranges = whole
-	if count, marks := p.marks(); count > 0 {
+	if count, marks := p.signs(); count > 0 {
 		c.Note(fmt.Sprintf("of %d skipped repeats that were compared with their originals in %s, %d differ in %s", len(p.pairs), s.topic, count, fields.Some(marks)),
 			notice.RepeatsDiffer.Remedy)
 	}
@@ -139,10 +139,10 @@ func (p *pairing) see(ctx context.Context, e *audit.Entry) {
 	p.waiting[string(id)] = others
 }
 
-// marks returns how many repeats differ from their originals, and in what.
-func (p *pairing) marks() (count int, all []string) {
+// signs returns how many repeats differ from their originals, and in what.
+func (p *pairing) signs() (count int, all []string) {
 	for _, pair := range p.pairs {
-		if marks := p.census.Marks(pair[0], pair[1]); len(marks) > 0 {
+		if marks := p.census.Signs(pair[0], pair[1]); len(marks) > 0 {
 			count++
 			all = append(all, marks...)
 		}

@@ -29,7 +29,7 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 		report.StoredTwice(check.TopicsStoredTwice(ctx, string(cfg.AdminAddress)))
 	}
 	// Only the Oncegate that has them can look into the ids of a STATE_DIR. Its status page does.
-	files, _ := os.ReadDir(keyConfig(cfg, zap.NewNop()).Journal.Dir)
+	files, _ := os.ReadDir(idConfig(cfg, zap.NewNop()).Journal.Dir)
 	if isShared && report.Store != check.Yes || !isShared && (len(files) > 0 || bool(cfg.IdempotencyRebuild)) {
 		return
 	}
@@ -42,7 +42,7 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 	context.AfterFunc(ctx, func() { cluster.Run(ctx) }) // by then, Run only closes the connections
 	kafka := &filling.Kafka{Client: &client, Cluster: cluster}
 	var unread, unreadable, shortened, doubled []string
-	for n, rule := range keyRules(cfg.IdempotencyKeys) {
+	for n, rule := range tableRules(cfg.IdempotencyKeys) {
 		for _, seen := range report.Rules[n].Samples {
 			if !rule.Enforced() || seen.WithID == 0 {
 				continue

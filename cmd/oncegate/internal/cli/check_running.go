@@ -56,20 +56,20 @@ func checkRunning(ctx context.Context, env config.Environ, strict bool, stdout, 
 func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cfg *config.Config, letters *deadLetterWatch, misspelt []string) http.Handler {
 	running := &check.Running{Cluster: settings.Cluster, Dialer: settings.Dialer, Bootstrap: cfg.UpstreamBrokers}
 	if cfg.IdempotencyKeys.NeedRegistry() {
-		running.Registry = settings.Keys.Registry
+		running.Registry = settings.IDs.Registry
 	}
 	running.Known = func() (problems []string) {
 		problems = append(problems, misspelt...)
 		if err := p.Unbound(); err != nil {
 			problems = append(problems, fmt.Sprintf("there are %v", err))
 		}
-		ids := p.KeyStats()
+		ids := p.IDStats()
 		switch {
-		case ids.StoreDown && settings.Keys.Forward:
+		case ids.StoreDown && settings.IDs.Forward:
 			problems = append(problems, "IDEMPOTENCY_STORE can't be used, so messages are stored without a check of their ids; the log has the reason")
 		case ids.StoreDown:
 			problems = append(problems, "IDEMPOTENCY_STORE can't be used, so nothing can be produced to topics with an enforced rule; the log has the reason")
-		case settings.Keys.Store != nil && ids.Whole == 0:
+		case settings.IDs.Store != nil && ids.Whole == 0:
 			problems = append(problems, "IDEMPOTENCY_STORE has not answered yet")
 		case ids.Rebuilding:
 			problems = append(problems, "a rule's ids are being read from Kafka; until that has ended, producers of its topics may wait or get retriable errors")

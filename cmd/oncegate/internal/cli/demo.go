@@ -146,9 +146,9 @@ its JSON, and Oncegate has a rule for it: payments-* json:id enforce
 `)
 	row("", "without Oncegate", "with Oncegate")
 	fmt.Fprintln(w)
-	row("payments sent again", r.Killed.SentAgain, r.KilledWithKeys.SentAgain)
-	row("duplicates in Kafka", r.Killed.Duplicates, r.KilledWithKeys.Duplicates)
-	row("payments lost", r.Killed.Lost, r.KilledWithKeys.Lost)
+	row("payments sent again", r.Killed.SentAgain, r.KilledWithIDs.SentAgain)
+	row("duplicates in Kafka", r.Killed.Duplicates, r.KilledWithIDs.Duplicates)
+	row("payments lost", r.Killed.Lost, r.KilledWithIDs.Lost)
 	if unsent := r.Killed.SentAgain - r.Killed.Duplicates; unsent > 0 {
 		fmt.Fprintf(w, `
 Without Oncegate, there are fewer duplicates than payments sent again:

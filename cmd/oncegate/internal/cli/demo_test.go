@@ -146,7 +146,7 @@ func TestDemoTable(t *testing.T) {
 	r.With.Count, r.With.RescuedByOncegate = demo.Count{AcksLost: 21, Duplicates: 22, Lost: 23}, 24
 	r.Stamped.Count, r.Stamped.RescuedByOncegate = demo.Count{AcksLost: 31, Duplicates: 32, Lost: 33}, 34
 	r.Killed = demo.Killed{Duplicates: 41, Lost: 42, SentAgain: 43}
-	r.KilledWithKeys = demo.Killed{Duplicates: 51, Lost: 52, SentAgain: 53}
+	r.KilledWithIDs = demo.Killed{Duplicates: 51, Lost: 52, SentAgain: 53}
 	var out strings.Builder
 	printResult(&out, &r)
 	const second = `

@@ -32,7 +32,7 @@ type ownLetterWatch struct {
 	refusal   atomic.Pointer[string] // why conflicts can't be kept; nil unless Kafka has said so
 
 	// After start, only run uses these.
-	rules    config.KeyRules
+	rules    config.Rules
 	topics   []string // those that Kafka is known to have; nil until it has answered
 	listedAt time.Time
 	usableAt map[string]time.Time // by topic: when its conflicts were last known to have a place
@@ -46,7 +46,7 @@ const relistInterval = 5 * time.Minute
 const usableFor = time.Minute
 
 // follow sets the rules that apply from now on. Only one goroutine may call it at a time.
-func (w *ownLetterWatch) follow(rules config.KeyRules) { w.next.put(rules) }
+func (w *ownLetterWatch) follow(rules config.Rules) { w.next.put(rules) }
 
 // obstacle returns why a rollout must not go on, or "".
 func (w *ownLetterWatch) obstacle() string {
@@ -60,14 +60,14 @@ func (w *ownLetterWatch) obstacle() string {
 }
 
 // start begins to watch with some rules, until ctx ends.
-func (w *ownLetterWatch) start(ctx context.Context, rules config.KeyRules) {
+func (w *ownLetterWatch) start(ctx context.Context, rules config.Rules) {
 	w.next = make(latestRules, 1)
-	w.isPending.Store(slices.ContainsFunc(rules, config.KeyRule.WritesOwnLetters))
+	w.isPending.Store(slices.ContainsFunc(rules, config.Rule.WritesOwnLetters))
 	w.use(ctx, rules)
 	go w.run(ctx)
 }
 
-func (w *ownLetterWatch) use(ctx context.Context, rules config.KeyRules) {
+func (w *ownLetterWatch) use(ctx context.Context, rules config.Rules) {
 	w.rules, w.listedAt, w.usableAt = rules, time.Time{}, make(map[string]time.Time)
 	w.deniedAt = make(map[string]time.Time)
 	w.conflicts.follow(ctx, rules, w.topics)
@@ -95,7 +95,7 @@ func (w *ownLetterWatch) run(ctx context.Context) {
 
 // look asks Kafka, and returns the problems of the topics.
 func (w *ownLetterWatch) look(ctx context.Context) ([]deadletter.OwnProblem, error) {
-	if w.cluster.Guarded() || !slices.ContainsFunc(w.rules, config.KeyRule.KeepsConflictsOpen) {
+	if w.cluster.Guarded() || !slices.ContainsFunc(w.rules, config.Rule.KeepsConflictsOpen) {
 		return nil, nil
 	}
 	if err := w.findTopics(ctx); err != nil {
@@ -119,7 +119,7 @@ func (w *ownLetterWatch) look(ctx context.Context) ([]deadletter.OwnProblem, err
 
 // findTopics updates w.topics. Between two lists, it asks only for the topics that a first conflict would create.
 func (w *ownLetterWatch) findTopics(ctx context.Context) error {
-	hasPattern := slices.ContainsFunc(w.rules, func(r config.KeyRule) bool {
+	hasPattern := slices.ContainsFunc(w.rules, func(r config.Rule) bool {
 		return r.KeepsConflictsOpen() && strings.Contains(string(r.Topics), "*")
 	})
 	if w.listedAt.IsZero() || hasPattern && time.Since(w.listedAt) > relistInterval {
@@ -168,7 +168,7 @@ func (w *ownLetterWatch) show(problems []deadletter.OwnProblem, err error) {
 		return
 	case err != nil: // other code reports that Kafka can't be reached
 		return
-	case w.cluster.Guarded() && slices.ContainsFunc(w.rules, config.KeyRule.WritesOwnLetters):
+	case w.cluster.Guarded() && slices.ContainsFunc(w.rules, config.Rule.WritesOwnLetters):
 		p := deadletter.NoLoginForConflicts
 		warn(w.page, w.log, cause, telemetry.Warning{Kind: notice.ConflictsCannotBeKept, Detail: p.What, Remedy: p.Remedy})
 	case len(problems) > 0:

@@ -19,12 +19,12 @@ import (
 type rulesFile struct {
 	env  config.Environ
 	cfg  *config.Config
-	use  func(config.KeyRules) error // is called when the rules have changed
+	use  func(config.Rules) error // is called when the rules have changed
 	page *telemetry.Warnings
 	log  *zap.Logger
 
-	cached  certs.Cached[config.KeyRules]
-	current config.KeyRules
+	cached  certs.Cached[config.Rules]
+	current config.Rules
 	fault   string // the last error that was logged
 }
 
@@ -79,14 +79,14 @@ func (f *rulesFile) refresh() {
 	if hasChanged {
 		f.current = f.cached.Value
 		f.log.Info("IDEMPOTENCY_KEYS_FILE has changed; the new rules are used", zap.Stringer("rules", f.current))
-		logKeyRules(f.current, f.log)
+		logRules(f.current, f.log)
 		warnOfRules(f.current, f.page, f.log)
 	}
 	f.warnIfEmpty()
 }
 
-func (f *rulesFile) read() (config.KeyRules, error) {
-	rules, err := config.ReadKeyRules(f.env)
+func (f *rulesFile) read() (config.Rules, error) {
+	rules, err := config.ReadRules(f.env)
 	if rules.NeedRegistry() && len(f.cfg.SchemaRegistryURL) == 0 {
 		return nil, errors.New("avro: needs the Schema Registry, whose settings did not work at the start: repair them, and restart Oncegate")
 	}

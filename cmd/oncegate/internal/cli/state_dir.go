@@ -35,7 +35,7 @@ func makeDefaultStateDir(cfg *config.Config, log *zap.Logger) error {
 
 // probeIDs returns an error if STATE_DIR can't take the journal of ids. A full disk is none, since Oncegate starts on one.
 func probeIDs(cfg *config.Config) error {
-	err := journal.ProbeKeys(keyConfig(cfg, zap.NewNop()).Journal)
+	err := journal.ProbeIDs(idConfig(cfg, zap.NewNop()).Journal)
 	if err == nil || journal.IsDiskFull(err) {
 		return nil
 	}

@@ -62,7 +62,7 @@ func misspeltProtection(texts []string) []string {
 
 // warnOfRules shows what is probably a mistake in the rules. It may be meant, so it does not change the verdict. If
 // it is a mistake, another notice follows: the rule finds no topic, or no ids.
-func warnOfRules(rules config.KeyRules, page *telemetry.Warnings, log *zap.Logger) {
+func warnOfRules(rules config.Rules, page *telemetry.Warnings, log *zap.Logger) {
 	var all []telemetry.Warning
 	for _, text := range rules.Warnings() {
 		all = append(all, telemetry.Warning{Kind: notice.DoubtfulRule, Value: text})

@@ -47,10 +47,10 @@ func TestDemo(t *testing.T) {
 	if k := r.Killed; k.SentAgain < paymentsBack || k.Duplicates < paymentsBack || k.Stored != payments+k.Duplicates {
 		t.Errorf("the killed producer makes no duplicates without keys: %+v", k)
 	}
-	if k := r.KilledWithKeys; k.SentAgain < paymentsBack || k.Duplicates != 0 || k.Stored != payments {
+	if k := r.KilledWithIDs; k.SentAgain < paymentsBack || k.Duplicates != 0 || k.Stored != payments {
 		t.Errorf("the killed producer with keys: %+v", k)
 	}
-	for name, c := range map[string]Count{"without": r.Without, "with": r.With.Count, "stamped": r.Stamped.Count, "killed": r.Killed.Count, "killed with keys": r.KilledWithKeys.Count} {
+	for name, c := range map[string]Count{"without": r.Without, "with": r.With.Count, "stamped": r.Stamped.Count, "killed": r.Killed.Count, "killed with keys": r.KilledWithIDs.Count} {
 		if c.Acked != payments || c.Lost != 0 {
 			t.Errorf("%s: %+v", name, c)
 		}

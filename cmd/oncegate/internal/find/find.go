@@ -215,7 +215,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		story.OriginalLost, story.lostBy, story.lostAt = true, identityOf(l.Rule), l.Time
 	}
 	isUncompared := v == restore.Expired || v == restore.Unknown
-	if v == restore.Untraceable || isUncompared && (l.MarkedConflict || !hasSameID) {
+	if v == restore.Untraceable || isUncompared && (l.IsFlagged || !hasSameID) {
 		story.Undecided++
 		if !l.IsSettled {
 			story.undecided++
@@ -237,7 +237,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		story.Unlisted++
 		return nil
 	}
-	one := &Letter{Address: l.Address, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded, Marked: l.MarkedConflict, Rule: l.Rule}
+	one := &Letter{Address: l.Address, Time: idtext.Time(l.Time), id: l.ID.Exact, padded: l.ID.Padded, Flagged: l.IsFlagged, Rule: l.Rule}
 	one.IsOpen = l.IsOpen
 	if d := l.Standing.Decision; d != nil {
 		one.Decided = d.Outcome
@@ -246,7 +246,7 @@ func (s *search) addLetter(ctx context.Context, l *restore.Letter, v restore.Ver
 		return err
 	}
 	one.judge(v, s.req.By, audit.Place{Partition: l.FirstPartition, Offset: l.FirstOffset}, story.Stored)
-	one.Marks = s.marksOf(one, story.Stored)
+	one.Signs = s.signsOf(one, story.Stored)
 	one.Text = one.explain(v, s.Identity)
 	story.Letters = append(story.Letters, one)
 	return nil
@@ -284,7 +284,7 @@ func (l *Letter) judge(v restore.Verdict, by *records.Identity, first audit.Plac
 	l.Kind = Conflict
 	switch {
 	case v != restore.Stored:
-	case len(l.DifferIn) == 0 && !l.Marked:
+	case len(l.DifferIn) == 0 && !l.Flagged:
 		l.Kind = Repeat
 	case exact != nil:
 		l.StoredAt = exact

@@ -118,11 +118,11 @@ type Letter struct {
 	Original *audit.Place `json:"original"`  // nil if the topic lacks it
 	StoredAt *audit.Place `json:"stored_at"` // of a copy that equals it; nil if there is none
 	DifferIn []string     `json:"differ_in"` // the compared parts in which it differs from its original
-	// Marks are the other parts in which a repeat differs, beyond times, traces and random ids.
-	Marks  []string `json:"uncompared_differ_in"`
-	Marked bool     `json:"marked"` // the proxy has counted it as a conflict
-	Rule   string   `json:"rule"`   // that has skipped it
-	IsOpen bool     `json:"open"`
+	// Signs are the other parts in which a repeat differs, beyond times, traces and random ids.
+	Signs   []string `json:"uncompared_differ_in"`
+	Flagged bool     `json:"marked"` // the proxy has counted it as a conflict
+	Rule    string   `json:"rule"`   // that has skipped it
+	IsOpen  bool     `json:"open"`
 	// Decided is the outcome of the decision that covers it, or empty.
 	Decided ledger.Outcome `json:"decided"`
 }

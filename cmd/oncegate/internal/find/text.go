@@ -79,7 +79,7 @@ func (r *Report) writeStory(b *strings.Builder, s *Story) {
 	case s.OriginalLost:
 		fmt.Fprintf(b, "Other messages may be missing, too. docs/skipped.md#a-log-that-went-back has the way back. It begins with:\n  %s\n", printable.Text(s.wayBack))
 	case len(s.Waiting) > 0:
-	case slices.ContainsFunc(s.Letters, func(l *Letter) bool { return len(l.Marks) > 0 }):
+	case slices.ContainsFunc(s.Letters, func(l *Letter) bool { return len(l.Signs) > 0 }):
 		b.WriteString("If it was sent again on purpose, and consumers must get it once more, make that part of the id or of compare=, but only if a true repeat keeps it; docs/reference/rules.md#repeats-that-differ has the steps.\n")
 	case !s.Found:
 		b.WriteString(idtext.Doubts(s.ID, s.Similar))
@@ -152,7 +152,7 @@ func (m *Message) line() string {
 func (l *Letter) explain(v restore.Verdict, by string) string {
 	skippedBy := identityOf(l.Rule)
 	takenFor := "Oncegate took it for a repeat"
-	if l.Marked {
+	if l.Flagged {
 		takenFor = "Oncegate took it for a conflict"
 	}
 	conflict := fmt.Sprintf("conflict: differs from %s in %s", nameOf(l.Original), fields.Some(l.DifferIn))
@@ -173,8 +173,8 @@ func (l *Letter) explain(v restore.Verdict, by string) string {
 		return fmt.Sprintf("not in the topic: it was skipped by its %s; if that was the wrong id, see --by in 'oncegate help restore'", skippedBy)
 	case l.Kind == Unknown:
 		return "not compared, since its original or its partition may be gone, or its value can't be read; " + takenFor
-	case len(l.Marks) > 0:
-		return fmt.Sprintf("repeat of %s by the rule, but it differs in %s", nameOf(l.StoredAt), fields.Some(l.Marks))
+	case len(l.Signs) > 0:
+		return fmt.Sprintf("repeat of %s by the rule, but it differs in %s", nameOf(l.StoredAt), fields.Some(l.Signs))
 	case l.Kind == Repeat:
 		return "repeat of " + nameOf(l.StoredAt)
 	case v == restore.Stored:

@@ -23,7 +23,7 @@ type message struct {
 	timestamp   int64
 	isOld       bool           // a letter from before the window, which the user has not named
 	isNamed     bool           // a letter whose id the user has named
-	isMarked    bool           // a letter whose header says that it differs from its original
+	isFlagged   bool           // a letter whose header says that it differs from its original
 	isPlain     bool           // a letter that equals its original; see Sieve. Only its record key is set
 	isLost      bool           // a letter whose original Kafka has lost
 	sent        int64          // the earlier of a letter's own timestamp and that in the dead-letter topic
@@ -80,10 +80,10 @@ type chooser struct {
 	hasFirst    map[[2]uint64]bool  // by the rule's id
 	hasPlace    map[place]bool      // of the first copies
 	stayedOut   map[[2]uint64]bool  // the ids of the outdated letters
-	hasMarked   map[[2]uint64]bool  // the ids of the named letters that are marked
+	hasFlagged  map[[2]uint64]bool  // the ids of the named letters that are flagged
 	hasEqual    map[uint64]bool     // by content
 	hasCompared map[[2]uint64]bool  // see message.compared
-	sentAt      map[[2]uint64]int64 // of the first marked letter, by message.compared
+	sentAt      map[[2]uint64]int64 // of the first flagged letter, by message.compared
 	earliest    map[uint64]int64    // the lowest timestamp of the messages with a letter's id, by the half of message.compared that is from that id
 	rows        map[string]*row     // by record key, if the topic is compacted
 }
@@ -102,7 +102,7 @@ func newChooser(compacted, byContent bool) *chooser {
 		hasFirst:    make(map[[2]uint64]bool),
 		hasPlace:    make(map[place]bool),
 		stayedOut:   make(map[[2]uint64]bool),
-		hasMarked:   make(map[[2]uint64]bool),
+		hasFlagged:  make(map[[2]uint64]bool),
 		hasEqual:    make(map[uint64]bool),
 		hasCompared: make(map[[2]uint64]bool),
 		sentAt:      make(map[[2]uint64]int64),
@@ -129,8 +129,8 @@ func (c *chooser) clone() *chooser {
 // expect registers a letter.
 func (c *chooser) expect(m message) {
 	c.remember(m)
-	if m.isNamed && m.isMarked {
-		c.hasMarked[m.id] = true
+	if m.isNamed && m.isFlagged {
+		c.hasFlagged[m.id] = true
 	}
 	if m.hasID() {
 		c.isStored[m.id] = false
@@ -158,7 +158,7 @@ func (c *chooser) watch(m message) {
 // remember registers a letter, also one that is too early to be selected.
 func (c *chooser) remember(m message) {
 	c.originals.expect(m)
-	if m.isMarked && m.isComparable() {
+	if m.isFlagged && m.isComparable() {
 		c.sentAt[m.compared] = c.firstSent(m)
 	}
 }
@@ -261,7 +261,7 @@ func (c *chooser) choose(m message) Verdict {
 		return orphaned
 	case c.onlyConflicts && !isKnown && !(c.hasFirstCopy(m) && c.originals.keeps(m)):
 		return orphaned
-	case r == nil && !c.onlyConflicts && !m.isMarked && c.hasMarked[m.id] && !c.hasOriginal(m) && c.differs(m):
+	case r == nil && !c.onlyConflicts && !m.isFlagged && c.hasFlagged[m.id] && !c.hasOriginal(m) && c.differs(m):
 		// Only one letter of an id is put back. That must be the conflict, and not a repeat of the deleted original.
 		return orphaned
 	case r == nil && isKnown:

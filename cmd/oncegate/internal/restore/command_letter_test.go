@@ -101,7 +101,7 @@ func TestTheTopicOutranksADecision(t *testing.T) {
 	clitest.Expect(t, clitest.RestoreLetter+"0/0", 0, "into payments: 1\n")
 }
 
-func TestDecideAConflictWithoutAMark(t *testing.T) {
+func TestDecideAConflictWithoutAFlag(t *testing.T) {
 	t.Parallel()
 	_, _, direct := clitest.WithoutGate(t, 1)
 	clitest.Produce(t, direct, "payments", clitest.Payment("a", "1", 5, 0))
@@ -224,7 +224,7 @@ func TestTwoRulesShareTheirLetters(t *testing.T) {
 	clitest.ExpectOpen(t, 0)
 }
 
-// The topic has a marked letter's message: it has won a race, or a run has died before its decision.
+// The topic has a flagged letter's message: it has won a race, or a run has died before its decision.
 func TestCloseWhatTheTopicHas(t *testing.T) {
 	t.Parallel()
 	for _, args := range []string{"--close-stored", "--letter 0/0", "--conflicts --id b", "--by json:id --since 1s", "--all --since 1s"} {

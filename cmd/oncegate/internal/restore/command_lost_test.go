@@ -105,9 +105,9 @@ func TestTheToolsNameWhatMarksARepeat(t *testing.T) {
 	clitest.Expect(t, clitest.FindPayments+"--id p0", 0, "repeat of 0/0\n", "!differs")
 	clitest.Expect(t, "check kafka", 0, "!differ")
 	send(attempt(1, 1, 2))
-	const marks = " in header:x-round, json:by, json:meta.round"
-	clitest.Expect(t, clitest.FindPayments+"--id p1", 0, "differs"+marks, "compare=")
-	clitest.Expect(t, "check kafka", 0, "of 2 skipped repeats", "1 differ"+marks)
+	const signs = " in header:x-round, json:by, json:meta.round"
+	clitest.Expect(t, clitest.FindPayments+"--id p1", 0, "differs"+signs, "compare=")
+	clitest.Expect(t, "check kafka", 0, "of 2 skipped repeats", "1 differ"+signs)
 
 	// The remedy gives the letter another id than its original has. That is no loss of Kafka's.
 	clitest.Set(t, "IDEMPOTENCY_DELIVERY_HEADERS=x-round")

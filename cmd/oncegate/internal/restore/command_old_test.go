@@ -96,7 +96,7 @@ func TestRestoreAfterALetterHasExpired(t *testing.T) {
 	clitest.Expect(t, clitest.RestorePayments+"--conflicts --since 20m", 0, "1 messages of left-out were deleted by Kafka", "!missing")
 }
 
-func TestFindCallsNoMarkedLetterARepeat(t *testing.T) {
+func TestFindCallsNoFlaggedLetterARepeat(t *testing.T) {
 	t.Parallel()
 	_, send := clitest.RuledPayments(t, clitest.PaymentsRule)
 	send(clitest.Payment("a", "2", 50, 0), clitest.Payment("b", "1", 10, 1), clitest.Payment("c", "2", 10, 1))

@@ -150,7 +150,7 @@ func replay(l *clitest.LongTopic, count int) {
 }
 
 // Beyond the first 20,000, the letters go through a sieve.
-func TestAnUnmarkedConflictIsFoundAmongManyRepeats(t *testing.T) {
+func TestAnUnflaggedConflictIsFoundAmongManyRepeats(t *testing.T) {
 	t.Parallel()
 	l := clitest.NewLongTopic(t)
 	replay(l, 21_000)
@@ -160,7 +160,7 @@ func TestAnUnmarkedConflictIsFoundAmongManyRepeats(t *testing.T) {
 }
 
 // The Oncegate that could not compare it has gone, and its warning with it.
-func TestAStrictCheckComparesAllUnmarkedLetters(t *testing.T) {
+func TestAStrictCheckComparesAllUnflaggedLetters(t *testing.T) {
 	t.Parallel()
 	l := clitest.NewLongTopic(t)
 	replay(l, 3)

@@ -44,7 +44,7 @@ func (req Request) newChooser() *chooser {
 	return c
 }
 
-// maxExpected is how many letters the chooser takes directly, since one reading of the topic then serves all. Further unmarked
+// maxExpected is how many letters the chooser takes directly, since one reading of the topic then serves all. Further unflagged
 // ones go through a Sieve first.
 const maxExpected = 20_000
 
@@ -58,7 +58,7 @@ type expected struct {
 // expectLetters makes the chooser expect the letters that matter, unless they are plainly true repeats. It prepares readTopic.
 func (cp *comparison) expectLetters(ctx context.Context, part *audit.Topic, matters func(*Letter) bool) (got expected, err error) {
 	c := cp.chooser
-	if err := cp.letters.rememberMarked(ctx, c); err != nil {
+	if err := cp.letters.rememberFlagged(ctx, c); err != nil {
 		return got, err
 	}
 	sieve, guess := newSieve(cp.letters.digests, cp.letters.progress), cp.newShown()
@@ -75,7 +75,7 @@ func (cp *comparison) expectLetters(ctx context.Context, part *audit.Topic, matt
 		if m.hasID() {
 			got.withID++
 		}
-		if !cp.OnlyConflicts || l.MarkedConflict || firstSifted == nil && len(c.isStored) < maxExpected {
+		if !cp.OnlyConflicts || l.IsFlagged || firstSifted == nil && len(c.isStored) < maxExpected {
 			cp.expect(ctx, l, m)
 			cp.guessShown(guess, l, m)
 			return nil
@@ -92,7 +92,7 @@ func (cp *comparison) expectLetters(ctx context.Context, part *audit.Topic, matt
 	if err == nil && firstSifted != nil {
 		err = cp.expectLeft(ctx, sieve)
 		cp.letters.isPlainRepeat = func(l *Letter) bool {
-			wasSifted := !l.MarkedConflict && l.At.Compare(*firstSifted) >= 0 && matters(l)
+			wasSifted := !l.IsFlagged && l.At.Compare(*firstSifted) >= 0 && matters(l)
 			return wasSifted && !cp.isExpired(l) && !hasPlace(sieve.Left, l.At)
 		}
 	}

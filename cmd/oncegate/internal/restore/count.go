@@ -66,7 +66,7 @@ func (cp *comparison) prepareChoices(ctx context.Context) error {
 func (cp *comparison) warnOfRepeats(ctx context.Context, c *chooser) error {
 	count := 0
 	_, err := cp.letters.each(ctx, cp.Letters, c, func(l *Letter, m message) error {
-		isRepeat := !l.MarkedConflict // without the rule or the original, only the letter knows
+		isRepeat := !l.IsFlagged // without the rule or the original, only the letter knows
 		if m.isComparable() {
 			isRepeat = c.hasCompared[m.compared] || isRepeat && cp.isExpired(l)
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 )
 
-// Index says where a dead-letter topic has marked letters and decisions. Nearly all its other letters are true repeats, so most
+// Index says where a dead-letter topic has flagged letters and decisions. Nearly all its other letters are true repeats, so most
 // passes can leave those out. Surveys of different topics may share one.
 type Index struct {
 	topics map[string]*indexed
@@ -15,9 +15,9 @@ type Index struct {
 
 // indexed is what an Index knows of one topic's letters.
 type indexed struct {
-	marked       stretches
-	earliest     int64           // the lowest timestamp of the other letters
-	decidedUnder *config.KeyRule // the rule of the last decision; nil if there is none
+	flagged      stretches
+	earliest     int64        // the lowest timestamp of the other letters
+	decidedUnder *config.Rule // the rule of the last decision; nil if there is none
 }
 
 // NewIndex returns an empty index.
@@ -32,8 +32,8 @@ func (x *Index) of(topic string) *indexed {
 
 // AddLetter takes each letter.
 func (x *Index) AddLetter(l *deadletter.Letter, at audit.Place) {
-	if one := x.of(l.Topic); l.MarkedConflict {
-		one.marked.addPlace(at)
+	if one := x.of(l.Topic); l.IsFlagged {
+		one.flagged.addPlace(at)
 	} else {
 		one.earliest = min(one.earliest, l.Timestamp)
 	}
@@ -42,7 +42,7 @@ func (x *Index) AddLetter(l *deadletter.Letter, at audit.Place) {
 // AddDecision takes each decision.
 func (x *Index) AddDecision(d *deadletter.Decision, at audit.Place) {
 	one := x.of(d.Topic)
-	one.marked.addPlace(at)
+	one.flagged.addPlace(at)
 	if rule := ruleOf(d); rule != nil {
 		one.decidedUnder = rule
 	}

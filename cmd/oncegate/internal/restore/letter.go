@@ -23,7 +23,7 @@ type Letter struct {
 	IsLost   bool     // Kafka has lost its original; see Losses
 
 	Standing ledger.Standing
-	IsOpen   bool // it is marked, and no decision covers it
+	IsOpen   bool // it is flagged, and no decision covers it
 	// With OnlyConflicts, these are set for a conflict that the topic lacks.
 	IsSettled bool // a decision explains that
 	Waits     bool // it needs a decision

@@ -21,9 +21,9 @@ type letterTopic struct {
 // passed counts the messages of the dead-letter topic that are not judged.
 type passed struct{ foreign, unselected int }
 
-// markedIn returns the parts of a whole dead-letter topic that have the marked letters and the decisions of a request's topic. It
+// flaggedIn returns the parts of a whole dead-letter topic that have the flagged letters and the decisions of a request's topic. It
 // reads what the index lacks.
-func (t *letterTopic) markedIn(ctx context.Context, req Request, letters *audit.Topic) (*audit.Topic, error) {
+func (t *letterTopic) flaggedIn(ctx context.Context, req Request, letters *audit.Topic) (*audit.Topic, error) {
 	unread := letters.FromStart()
 	for i, r := range unread.Ranges {
 		unread.Ranges[i].Start = min(max(r.Start, t.index.ends[r.Partition]), r.End)
@@ -53,7 +53,7 @@ func (t *letterTopic) markedIn(ctx context.Context, req Request, letters *audit.
 		return nil, err
 	}
 	t.index.NoteRead(letters)
-	return t.index.of(req.Topic.Name).marked.of(letters), nil
+	return t.index.of(req.Topic.Name).flagged.of(letters), nil
 }
 
 func (t *letterTopic) readDecisions(ctx context.Context, req Request) error {
@@ -61,7 +61,7 @@ func (t *letterTopic) readDecisions(ctx context.Context, req Request) error {
 	if err != nil {
 		return err
 	}
-	marked, err := t.markedIn(ctx, req, whole)
+	flagged, err := t.flaggedIn(ctx, req, whole)
 	if err != nil {
 		return err
 	}
@@ -72,14 +72,14 @@ func (t *letterTopic) readDecisions(ctx context.Context, req Request) error {
 		rule = req.inboxRule(decided)
 	}
 	if rule != nil {
-		t.box, err = inbox.Read(ctx, rule, marked)
+		t.box, err = inbox.Read(ctx, rule, flagged)
 	}
 	return err
 }
 
 // ruleOf returns the rule that a decision names, or nil if this release can't read it.
-func ruleOf(d *deadletter.Decision) *config.KeyRule {
-	r := &config.KeyRule{By: "parts", Parts: d.Identity, Compare: d.Comparison.Compare, Ignore: d.Comparison.Ignore}
+func ruleOf(d *deadletter.Decision) *config.Rule {
+	r := &config.Rule{By: "parts", Parts: d.Identity, Compare: d.Comparison.Compare, Ignore: d.Comparison.Ignore}
 	if _, err := d.Comparison.Comparer(); err != nil || r.ID() == nil {
 		return nil
 	}
@@ -97,6 +97,6 @@ func (t *letterTopic) readStanding(ctx context.Context, l *Letter, m *message) (
 	if d := l.Standing.Decision; d != nil {
 		m.decided = d.Outcome
 	}
-	l.IsOpen = l.MarkedConflict && m.decided == "" && len(l.Standing.Open) > 0
+	l.IsOpen = l.IsFlagged && m.decided == "" && len(l.Standing.Open) > 0
 	return err
 }

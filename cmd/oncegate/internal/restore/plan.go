@@ -25,7 +25,7 @@ const (
 	isMisplaced  Obstacle = "can't be put back, since the topic lacks its partition"
 	isUnreadable Obstacle = "can't be put back, since the rule can't compare it with the topic"
 	isRepeat     Obstacle = "is a repeat of a stored message, and no conflict"
-	isUnmarked   Obstacle = "has no original to compare it with, and its mark says that it is a repeat"
+	isUnflagged  Obstacle = "has no original to compare it with, and its mark says that it is a repeat"
 )
 
 // Plan is what follows from a decision. Writer.CarryOut does it.
@@ -86,17 +86,17 @@ func (p *Plan) complete() {
 	p.Closed = len(p.found)
 }
 
-// lettersToDecide selects the named letters, and the marked ones, which may be open. But before a last value is put back, any
+// lettersToDecide selects the named letters, and the flagged ones, which may be open. But before a last value is put back, any
 // letter may show that it is only the retry of an outdated one.
 func (cp *comparison) lettersToDecide(ctx context.Context) (*audit.Topic, error) {
 	if cp.keepsLastValues() && cp.named != nil {
 		return cp.Letters, nil
 	}
-	cp.letters.selects = func(l *Letter) bool { return l.MarkedConflict || isIn(cp.named, l.At) }
-	if _, err := cp.letters.marked(ctx); err != nil {
+	cp.letters.selects = func(l *Letter) bool { return l.IsFlagged || isIn(cp.named, l.At) }
+	if _, err := cp.letters.flagged(ctx); err != nil {
 		return nil, err
 	}
-	return slices.Concat(cp.letters.index.of(cp.Topic.Name).marked, cp.named).of(cp.allLetters()), nil
+	return slices.Concat(cp.letters.index.of(cp.Topic.Name).flagged, cp.named).of(cp.allLetters()), nil
 }
 
 // judgeNamed judges the named letters, and finds the open conflicts that the topic has.
@@ -152,15 +152,15 @@ func (cp *comparison) judgeNamed(ctx context.Context, part *audit.Topic, outcome
 	return plan, err
 }
 
-// whyNoConflict returns nothing for a letter that is marked, decided, or differs from its original.
+// whyNoConflict returns nothing for a letter that is flagged, decided, or differs from its original.
 func whyNoConflict(c *chooser, l *Letter, m message) Obstacle {
 	switch {
-	case l.MarkedConflict, l.Waits, m.decided != "":
+	case l.IsFlagged, l.Waits, m.decided != "":
 		return ""
 	case c.has(m):
 		return isRepeat
 	}
-	return isUnmarked
+	return isUnflagged
 }
 
 // obstacleOf returns what speaks against a decision about a conflict, or nothing.

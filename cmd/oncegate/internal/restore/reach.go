@@ -91,13 +91,13 @@ func (tr *topicReader) nextFrom(ctx context.Context, c *chooser, from int64, isU
 	case isUndated, mayOverrule, tr.hasBlind, c.lacksOriginals(), !tr.OnlyConflicts:
 		return wholeTopic, nil
 	}
-	earliest, err := tr.earliestUnmarked(ctx, c, from)
+	earliest, err := tr.earliestUnflagged(ctx, c, from)
 	return tr.windowBefore(min(earliest, c.earliestRival())), err
 }
 
-// earliestUnmarked looks for unmarked letters from before a time that equal a missing conflict, and returns their lowest timestamp.
+// earliestUnflagged looks for unflagged letters from before a time that equal a missing conflict, and returns their lowest timestamp.
 // One may have been put back without a decision. It looks only once.
-func (tr *topicReader) earliestUnmarked(ctx context.Context, c *chooser, before int64) (earliest int64, err error) {
+func (tr *topicReader) earliestUnflagged(ctx context.Context, c *chooser, before int64) (earliest int64, err error) {
 	earliest = never
 	if tr.hasSearched || !c.lacksConflicts() || tr.letters.index.of(tr.Topic.Name).earliest >= before {
 		return earliest, nil
@@ -106,7 +106,7 @@ func (tr *topicReader) earliestUnmarked(ctx context.Context, c *chooser, before 
 	err = tr.letters.progress.eachBatch(ctx, tr.allLetters(), func(b *audit.Batch) error {
 		var letters []Letter
 		for i := range b.Entries {
-			if l, ok := deadletter.Unwrap(b.Entries[i].Record()); ok && l.Topic == tr.Topic.Name && !l.MarkedConflict && l.Timestamp < before {
+			if l, ok := deadletter.Unwrap(b.Entries[i].Record()); ok && l.Topic == tr.Topic.Name && !l.IsFlagged && l.Timestamp < before {
 				letters = append(letters, Letter{Letter: l})
 			}
 		}

@@ -64,7 +64,7 @@ func (r *Result) addLost(l *Letter) {
 
 func (r *Result) addRestored(req Request, l *Letter, m message) {
 	r.Restored++
-	if req.OnlyConflicts || l.MarkedConflict {
+	if req.OnlyConflicts || l.IsFlagged {
 		r.putBack[l.At] = true
 	}
 	if l.IsLost {
@@ -121,7 +121,7 @@ func (r *Result) addLeftOut(req Request, c *chooser, chosen Verdict, l *Letter, 
 		if req.OnlyConflicts && req.hasOtherIdentity(l) && !req.isExpired(l) {
 			r.OtherID++
 		}
-		if l.MarkedConflict {
+		if l.IsFlagged {
 			r.Noted++
 		} else if req.isExpired(l) {
 			r.Harmless++

@@ -16,7 +16,7 @@ import (
 // Portion is how many letters a caller lets wait in its sieves. They take about 10 MiB.
 const Portion = 200_000
 
-// Sieve compares unmarked letters with their originals, in portions. It reads the topic only around these.
+// Sieve compares unflagged letters with their originals, in portions. It reads the topic only around these.
 type Sieve struct {
 	// Left has the letters that are not shown to be true repeats, without those whose originals Kafka has deleted. Sift
 	// sorts them.
@@ -48,7 +48,7 @@ func newSieve(digests *digester, progress Progress) *Sieve {
 // Waiting returns how many letters wait for Sift.
 func (s *Sieve) Waiting() int { return len(s.waiting) }
 
-// Add takes some unmarked letters.
+// Add takes some unflagged letters.
 func (s *Sieve) Add(ctx context.Context, letters []Letter) error {
 	read, err := s.digests.read(ctx, recordsOf(letters))
 	for i := range read {

@@ -28,7 +28,7 @@ func (cp *comparison) guessShown(guess *shown, l *Letter, m message) {
 	case cp.Show == nil:
 	case l.IsOpen && (cp.named == nil || isIn(cp.named, l.At)):
 		guess.addConflict(l, m)
-	case !l.MarkedConflict && m.decided == "":
+	case !l.IsFlagged && m.decided == "":
 		guess.addRepeat(l, m)
 	}
 }
@@ -56,16 +56,16 @@ func (cp *comparison) newStudy(ctx context.Context, c *chooser, letters *shown) 
 	return s, cp.letters.expectLosses(ctx, s.twins.earliest)
 }
 
-// searchLetters gives a search all marked letters, whatever the request selects.
+// searchLetters gives a search all flagged letters, whatever the request selects.
 func (lr *letterReader) searchLetters(ctx context.Context, twins *twinSearch) error {
-	marked, err := lr.marked(ctx)
+	flagged, err := lr.flagged(ctx)
 	if err != nil {
 		return err
 	}
-	return lr.progress.eachBatch(ctx, marked, func(b *audit.Batch) error {
+	return lr.progress.eachBatch(ctx, flagged, func(b *audit.Batch) error {
 		var letters []Letter
 		for i := range b.Entries {
-			if l, ok := lr.letterOf(b, &b.Entries[i]); ok && l.MarkedConflict {
+			if l, ok := lr.letterOf(b, &b.Entries[i]); ok && l.IsFlagged {
 				letters = append(letters, l)
 			}
 		}

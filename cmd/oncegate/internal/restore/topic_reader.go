@@ -20,7 +20,7 @@ type topicReader struct {
 	need        Need
 	decided     [][2]uint64 // the ids of the expected letters that a decision calls stored
 	hasBlind    bool        // the original of one can't be looked for
-	hasSearched bool        // earliestUnmarked has searched the letters
+	hasSearched bool        // earliestUnflagged has searched the letters
 
 	reach  *audit.Topic // what was read
 	unread Unread
@@ -110,7 +110,7 @@ func (tr *topicReader) eachStored(ctx context.Context, part *audit.Topic, c *cho
 		for i, m := range read {
 			m.timestamp, m.at = entries[i].Timestamp, place{b.Partition, entries[i].Offset}
 			for _, ids := range byRule {
-				m.ruleIDs = append(m.ruleIDs, ids[i].Key)
+				m.ruleIDs = append(m.ruleIDs, ids[i].ID)
 			}
 			c.stored(m)
 			if s != nil {

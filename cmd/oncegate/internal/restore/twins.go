@@ -30,7 +30,7 @@ type twinSearch struct {
 // noted only at the conflicts next to it in time, and finish passes it on.
 type equals struct {
 	conflicts []*Conflict // by Later.since
-	letters   []Twin      // the first few marked ones with these values, each of another conflict
+	letters   []Twin      // the first few flagged ones with these values, each of another conflict
 }
 
 func newTwinSearch(ctx context.Context, req Request, losses *Losses, all []*Conflict) (s *twinSearch, err error) {
@@ -78,7 +78,7 @@ func (s *twinSearch) twinOf(ctx context.Context, r *identity.Record, at audit.Ad
 	return Twin{Address: at, ID: idtext.Shortened(id), Time: idtext.Time(time)}, err
 }
 
-// seeLetter takes each marked letter. The new id of a second attempt may have been taken, too.
+// seeLetter takes each flagged letter. The new id of a second attempt may have been taken, too.
 func (s *twinSearch) seeLetter(ctx context.Context, l *Letter, m message) error {
 	meaning, err := s.meaningOf(ctx, &l.Record)
 	if err != nil {

@@ -129,7 +129,7 @@ func (w *waiting) note(cp *comparison, c *chooser, l *Letter, m message) {
 			one.HasOriginal = c.hasOriginal(m)
 			one.Obstacle = cp.obstacleOf(c, l, m, deadletter.Stored)
 		}
-	case c.has(m) && !l.MarkedConflict && m.decided == "":
+	case c.has(m) && !l.IsFlagged && m.decided == "":
 		w.addRepeat(l, m)
 	}
 }

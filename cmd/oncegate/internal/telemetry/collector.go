@@ -26,14 +26,14 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		openCopies: c.proxy.OpenCopies(),
 		inFlight:   c.proxy.InFlight(),
 		idle:       c.proxy.IdleStats(),
-		keys:       c.proxy.KeyStats(),
+		ids:        c.proxy.IDStats(),
 		rules:      c.proxy.RuleStates(),
 	}
 	now.notices, now.needsAttention = c.status.currentNotices()
 	now.batchesInFlight, now.unresolved = c.proxy.BatchesInFlight(), c.proxy.UnresolvedCopies()
 	now.budgetUsed, now.budget = c.proxy.Budget()
 	now.journalBytes, now.journalPending, now.journalErrors = c.proxy.JournalStats()
-	now.journalErrors += now.keys.Errors
+	now.journalErrors += now.ids.Errors
 	for i := range metrics {
 		m := &metrics[i]
 		d := m.desc()

@@ -64,10 +64,10 @@ func ruleIsNew(v *scene, s *sign) bool { return s.ruleChanged && ruleIsEnforced(
 
 func ruleFindsIDs(_ *scene, s *sign) bool { return s.rule != nil && s.rule.Doubts.NoIDs == "" }
 
-func storeIsUp(v *scene, _ *sign) bool { return !v.keys.StoreDown }
+func storeIsUp(v *scene, _ *sign) bool { return !v.ids.StoreDown }
 
 func storeHasRoom(v *scene, _ *sign) bool {
-	return max(v.keys.StoreFill, v.keys.MemoryFill) < sizing.NearlyFull
+	return max(v.ids.StoreFill, v.ids.MemoryFill) < sizing.NearlyFull
 }
 
 // windowIsWhole reports whether the notice's rule knows the ids of its whole window. For a notice about no

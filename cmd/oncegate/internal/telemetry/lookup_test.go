@@ -22,7 +22,7 @@ import (
 func newLookup(t *testing.T) *rig {
 	r := newPage(t, func(c *proxy.Config) {
 		rule := idtable.Rule{Topics: topic, By: records.ByParts, Parts: "json:id", KeepsConflicts: true}
-		c.Keys = idtable.Config{Rules: []idtable.Rule{rule}, Window: time.Hour, Bytes: 1 << 20, Rebuild: true}
+		c.IDs = idtable.Config{Rules: []idtable.Rule{rule}, Window: time.Hour, Bytes: 1 << 20, Rebuild: true}
 	})
 	r.server.ServeLookup(true)
 	r.produce(r.dial("shop"), batch(-1, 0, `{"id":"a","secret":1}`))

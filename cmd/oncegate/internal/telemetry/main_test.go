@@ -52,8 +52,8 @@ func newRig(t *testing.T, change ...func(*proxy.Config)) *rig {
 	for _, c := range change {
 		c(&cfg)
 	}
-	if cfg.Keys.Journal.Dir == "" {
-		cfg.Keys.Journal = journal.Config{Dir: t.TempDir(), Log: cfg.Log}
+	if cfg.IDs.Journal.Dir == "" {
+		cfg.IDs.Journal = journal.Config{Dir: t.TempDir(), Log: cfg.Log}
 	}
 	p, err := proxy.Start(cfg)
 	if err != nil {

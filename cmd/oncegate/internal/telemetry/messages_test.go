@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
@@ -50,7 +50,7 @@ func TestRetryToAnotherPartitionIsShown(t *testing.T) {
 func TestDuplicatesAreMessages(t *testing.T) {
 	t.Parallel()
 	r := newPage(t, func(c *proxy.Config) {
-		c.Keys = idtable.Config{Rules: []idtable.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20}
+		c.IDs = idtable.Config{Rules: []idtable.Rule{{Topics: topic, By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20}
 	})
 	letters := func(text string) *raw.Batch {
 		b := batch(-1, 0, "")
@@ -79,7 +79,7 @@ func TestRowsBeyondANoticesList(t *testing.T) {
 	t.Parallel()
 	const clients = 110
 	r := newPage(t, func(c *proxy.Config) {
-		c.Keys = idtable.Config{Rules: []idtable.Rule{{Topics: topic, By: records.ByContent, Observe: true}}, Window: time.Hour, Bytes: 1 << 20}
+		c.IDs = idtable.Config{Rules: []idtable.Rule{{Topics: topic, By: records.ByContent, Observe: true}}, Window: time.Hour, Bytes: 1 << 20}
 	})
 	r.produce(r.dial("first"), batch(-1, 0, "a"))
 	for i := range clients {
@@ -109,7 +109,7 @@ func TestForgottenIDsWeakenThePromise(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newPage(t, func(c *proxy.Config) {
-				c.Keys = idtable.Config{Rules: []idtable.Rule{{Topics: topics, By: records.ByContent}}, Window: time.Hour, Bytes: 3 * keys.KeyBytes}
+				c.IDs = idtable.Config{Rules: []idtable.Rule{{Topics: topics, By: records.ByContent}}, Window: time.Hour, Bytes: 3 * ids.IDBytes}
 			})
 			c := r.dial("mail")
 			for _, value := range []string{"a", "b", "c", "d", "e"} {

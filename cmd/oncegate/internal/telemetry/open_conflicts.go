@@ -61,7 +61,7 @@ func (s *Server) openOf(rule string) *ledger.Tally {
 // NoteCount is called at each beat of a watch. It logs what has changed.
 func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 	if status.IsCurrent() {
-		s.proxy.Stats().Messages.DeadLetters.Marked.NoteRead(w.DeadLetter, w.Has, status.HasRead)
+		s.proxy.Stats().Messages.DeadLetters.Flagged.NoteRead(w.DeadLetter, w.Has, status.HasRead)
 	}
 	about := []zap.Field{zap.String("rule", w.Rule), zap.String("dead_letter", w.DeadLetter)}
 	switch {
@@ -150,9 +150,9 @@ func (w *OpenConflicts) signs(now time.Time) (all []sign) {
 
 // withoutDecided removes this process's own signs of conflicts that are all decided. While some are open, they name the clients.
 func (s *status) withoutDecided(v *scene, all []sign) []sign {
-	marked := &s.proxy.Stats().Messages.DeadLetters.Marked
+	flagged := &s.proxy.Stats().Messages.DeadLetters.Flagged
 	isDecided := func(rule *proxy.RuleState, topic string) bool {
-		isRead := marked.AreRead(topic) // before the count, which is then at least as new
+		isRead := flagged.AreRead(topic) // before the count, which is then at least as new
 		watches, _ := s.watchesOf(rule.Name)
 		return isRead && len(watches) > 0 && !slices.ContainsFunc(watches, func(w *OpenConflicts) bool { return w.Status().Open > 0 })
 	}

@@ -27,8 +27,8 @@ func addSampled(rules []Rule, found map[counts.RuleTopic]conflicts.Repeats) {
 			if of.Rule == rules[i].Rule && r.Compare == rules[i].Compare {
 				sum.Compared += r.Compared
 				sum.Unread += r.Unread
-				sum.Differing += r.Marked
-				sum.DifferIn = append(sum.DifferIn, r.Marks...)
+				sum.Differing += r.WithSigns
+				sum.DifferIn = append(sum.DifferIn, r.Signs...)
 			}
 		}
 		slices.Sort(sum.DifferIn)
@@ -43,10 +43,10 @@ func differingRepeats(v *scene, found map[counts.RuleTopic]conflicts.Repeats) (a
 	byName := func(a, b counts.RuleTopic) int { return strings.Compare(a.Topic+" "+a.Rule, b.Topic+" "+b.Rule) }
 	for _, of := range slices.SortedStableFunc(maps.Keys(found), byName) {
 		r := found[of]
-		if r.Marked == 0 {
+		if r.WithSigns == 0 {
 			continue
 		}
-		detail := fmt.Sprintf("%d of the %d that were compared, in %s", r.Marked, r.Compared, strings.Join(r.Marks, ", "))
+		detail := fmt.Sprintf("%d of the %d that were compared, in %s", r.WithSigns, r.Compared, strings.Join(r.Signs, ", "))
 		one, rule := newSign(notice.RepeatsDiffer, Subject{Topic: of.Topic, Detail: shortened(detail)}), v.ruleOf(of.Topic)
 		one.since, one.last = r.First, r.Last
 		one.ruleChanged = rule == nil || rule.Name != of.Rule || rule.Rule.Compare != r.Compare

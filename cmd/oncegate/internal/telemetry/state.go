@@ -34,7 +34,7 @@ type State struct {
 
 	Stopped []Stopped `json:"stopped"` // the last duplicates, the newest first
 	Brokers []Broker  `json:"brokers"`
-	Keys    *Keys     `json:"keys"`     // null if no topic has a rule
+	IDs     *IDs      `json:"keys"`     // null if no topic has a rule
 	Rules   []Rule    `json:"rules"`    // in their order
 	LeftOut []LeftOut `json:"left_out"` // the last skipped messages, the newest first
 	// Notices say where writes fail, or where protection is off or weaker than asked for. The oldest comes first.
@@ -42,8 +42,8 @@ type State struct {
 	PastNotices []Notice `json:"past_notices"` // those whose cause is gone
 }
 
-// Keys says what Oncegate knows of ids.
-type Keys struct {
+// IDs says what Oncegate knows of ids.
+type IDs struct {
 	Stored        int     `json:"stored"`         // oncegate_keys
 	Pending       int     `json:"pending"`        // oncegate_keys_pending
 	LeftOut       uint64  `json:"left_out"`       // oncegate_keyed_records_total{result="left_out"}

@@ -18,7 +18,7 @@ import (
 func TestTheSearchBoxFindsAnID(t *testing.T) {
 	b, broker := newTab(t), fake.Start(t, kfake.SeedTopics(1, "payments"))
 	rules := []idtable.Rule{{Topics: "payments", By: records.ByParts, Parts: "json:id"}}
-	p, page := withKeys(t, broker.ListenAddrs(), idtable.Config{Rules: rules, Window: time.Hour, Bytes: 1 << 20, Rebuild: true})
+	p, page := withIDs(t, broker.ListenAddrs(), idtable.Config{Rules: rules, Window: time.Hour, Bytes: 1 << 20, Rebuild: true})
 	c, err := raw.Dial(p.Addr().String(), wait.Limit)
 	if err != nil {
 		t.Fatal(err)

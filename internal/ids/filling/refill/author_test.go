@@ -4,26 +4,26 @@ import (
 	"testing"
 
 	"github.com/oncegate/oncegate/dedup/compared"
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 func TestWhatARecordDoesToItsEntry(t *testing.T) {
-	id := &ID{Place: keys.Place{Partition: 1, Offset: 7, Sum: 1}, At: 900}
-	storedAt := func(partition int32, offset int64) keys.Held {
-		return keys.Held{Stored: true, Place: keys.Place{Partition: partition, Offset: offset, Sum: 2}}
+	id := &ID{Place: ids.Place{Partition: 1, Offset: 7, Sum: 1}, At: 900}
+	storedAt := func(partition int32, offset int64) ids.Held {
+		return ids.Held{Stored: true, Place: ids.Place{Partition: partition, Offset: offset, Sum: 2}}
 	}
-	same := keys.Held{Stored: true, Place: id.Place}
-	ofOtherParts := keys.Held{Stored: true, Place: keys.Place{Partition: 1, Offset: 7, LongSum: compared.Digest(1, 1, true)}}
+	same := ids.Held{Stored: true, Place: id.Place}
+	ofOtherParts := ids.Held{Stored: true, Place: ids.Place{Partition: 1, Offset: 7, LongSum: compared.Digest(1, 1, true)}}
 	renewed, left := Change{Place: id.Place, Until: 1400}, Change{IsLeft: true}
 	stranger, twin := Author{Observes: true}, Author{Observes: true, OwnsClaims: true, OwnsWindows: true}
 	for name, c := range map[string]struct {
 		by      Author
-		held    keys.Held
+		held    ids.Held
 		isEarly bool
 		want    Change
 	}{
-		"a newer claim lives for its own window": {held: keys.Held{At: 950}, want: Change{Place: id.Place, Until: 1450}},
-		"an older claim lives for the record's":  {held: keys.Held{At: 100}, want: renewed},
+		"a newer claim lives for its own window": {held: ids.Held{At: 950}, want: Change{Place: id.Place, Until: 1450}},
+		"an older claim lives for the record's":  {held: ids.Held{At: 100}, want: renewed},
 		"its own entry stays":                    {held: storedAt(1, 7)},
 		"also without an offset":                 {held: storedAt(1, -1)},
 		"unless it may have a shorter window":    {held: same, isEarly: true, want: renewed},
@@ -35,11 +35,11 @@ func TestWhatARecordDoesToItsEntry(t *testing.T) {
 		"nor one behind the stored one":          {held: storedAt(1, 3), isEarly: true},
 		"nor one that has just come":             {held: storedAt(0, 3)},
 
-		"an observer leaves another's claim":     {by: stranger, held: keys.Held{At: 100}, want: left},
+		"an observer leaves another's claim":     {by: stranger, held: ids.Held{At: 100}, want: left},
 		"and an entry of an unknown window":      {by: stranger, held: same, isEarly: true, want: left},
 		"and one with other digests":             {by: twin, held: ofOtherParts, isEarly: true, want: left},
 		"an entry that is right does not count":  {by: stranger, held: same},
-		"with equal terms, it overrules a claim": {by: twin, held: keys.Held{At: 100}, want: renewed},
+		"with equal terms, it overrules a claim": {by: twin, held: ids.Held{At: 100}, want: renewed},
 		"with equal terms, it renews an entry":   {by: twin, held: same, isEarly: true, want: renewed},
 	} {
 		c.by.Renews = 500

@@ -3,7 +3,7 @@ package refill
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 func TestOnlyRecordsOfTheWindowAreLacking(t *testing.T) {
@@ -37,7 +37,7 @@ func TestAnOldTimestampIsNoLackWhileTheTopicIsFollowed(t *testing.T) {
 	var c Chunk
 	l := Learner{Window: 1000}
 	for i, at := range []int64{4900, 1} {
-		l.Add(&c, &Record{Key: keys.Key{1}, End: int64(i + 1), Timestamp: at}, 5000)
+		l.Add(&c, &Record{ID: ids.ID{1}, End: int64(i + 1), Timestamp: at}, 5000)
 	}
 	if early, late := (Lack{}).After(&c, true), (Lack{}).After(&c, false); early != (Lack{2, 5000}) || late != (Lack{Before: 2}) {
 		t.Errorf("got %+v and %+v", early, late)

@@ -3,7 +3,7 @@ package refill
 import (
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/keys"
+	"github.com/oncegate/oncegate/dedup/ids"
 )
 
 func TestRoom(t *testing.T) {
@@ -47,7 +47,7 @@ func TestNoIDOutlivesItsWindow(t *testing.T) {
 	}{{1000, 1}, {window / 10, 0}, {window, 0}} {
 		var chunk Chunk
 		l, r := Learner{Window: window}, Record{Timestamp: now + c.ahead}
-		r.Key = keys.Key{1}
+		r.ID = ids.ID{1}
 		if l.Add(&chunk, &r, now); len(chunk.IDs) != c.ids {
 			t.Errorf("%+v: got %d ids", c, len(chunk.IDs))
 		}
@@ -60,7 +60,7 @@ func TestAWindowBeginsWhenItsRecordWasSeen(t *testing.T) {
 	for seenAt, want := range map[int64]int{0: 1, now - window + 1: 1, now - window: 0} {
 		var chunk Chunk
 		l, r := Learner{Window: window}, Record{Timestamp: now - window/2, SeenAt: seenAt}
-		r.Key = keys.Key{1}
+		r.ID = ids.ID{1}
 		if l.Add(&chunk, &r, now); len(chunk.IDs) != want || chunk.backdatedAt != 0 {
 			t.Errorf("seen at %d: got %+v, want %d ids", seenAt, chunk, want)
 		}

@@ -1,9 +1,9 @@
 // Package ledger decides which conflicts are open. It is a pure core, for the running Oncegates and the tools alike.
 //
-// A conflict is a topic, an id and the compared values, under the current rule. It is open while it has a letter that is marked as
+// A conflict is a topic, an id and the compared values, under the current rule. It is open while it has a letter that is flagged as
 // differing, and that no decision covers. A decision covers the earlier letters, and retries for one window after it.
 //
-// A ledger gets the marked letters and the decisions of each partition in their order. The order of the partitions does not
+// A ledger gets the flagged letters and the decisions of each partition in their order. The order of the partitions does not
 // matter. Then NextPass says whether it needs them all once more.
 package ledger
 
@@ -43,7 +43,7 @@ func (l *Ledger) beginPass() {
 // Terms returns the terms under which each letter needs a key.
 func (l *Ledger) Terms() []Terms { return l.terms[:l.termsInPass] }
 
-// AddLetter adds a letter that is marked as differing.
+// AddLetter adds a letter that is flagged as differing.
 func (l *Ledger) AddLetter(letter Letter) {
 	if l.isResting && l.Tally().Open > MaxCount { // it can only raise the count
 		return

@@ -14,7 +14,7 @@ import (
 
 const window = 100
 
-// record is a marked letter, or a decision.
+// record is a flagged letter, or a decision.
 type record struct {
 	Place
 	time       int64
@@ -215,7 +215,7 @@ func TestEndlessRetriesTakeNoMemory(t *testing.T) {
 func TestATrailStaysSmallAndKeepsEachMark(t *testing.T) {
 	var trail Trail
 	for n := range int64(500) {
-		trail.Mark(n * n * 10)
+		trail.Add(n * n * 10)
 	}
 	for n := range int64(500) {
 		if rest := trail.From(n * n * 10); len(rest) == 0 || rest[0][0] != n*n*10 || len(rest) > maxSpans {

@@ -2,7 +2,7 @@ package ledger
 
 import "slices"
 
-// Trail says how far a partition is read, and where it has marked letters and decisions. Nearly all letters are true repeats. With
+// Trail says how far a partition is read, and where it has flagged letters and decisions. Nearly all letters are true repeats. With
 // the trail, no further pass reads those, and nor does the next reader. It does not depend on a rule.
 type Trail struct {
 	Spans []Span `json:"spans,omitempty"`
@@ -17,8 +17,8 @@ type Span [2]int64
 // maxSpans keeps a trail small enough to be shared every few seconds.
 const maxSpans = 32
 
-// Mark adds the offset of a marked letter or a decision. Offsets must not decrease, unless they were added before.
-func (t *Trail) Mark(offset int64) {
+// Add adds the offset of a flagged letter or a decision. Offsets must not decrease, unless they were added before.
+func (t *Trail) Add(offset int64) {
 	const near = 100 // a read costs more than so many records
 	if n := len(t.Spans); n > 0 && offset < t.Spans[n-1][1]+near {
 		t.Spans[n-1][1] = max(t.Spans[n-1][1], offset+1)
@@ -52,7 +52,7 @@ func (t *Trail) From(offset int64) (rest []Span) {
 	return rest
 }
 
-// DropBefore is called with the start of the log. It reports whether Kafka may have deleted a marked letter or a decision.
+// DropBefore is called with the start of the log. It reports whether Kafka may have deleted a flagged letter or a decision.
 func (t *Trail) DropBefore(start int64) (matters bool) {
 	matters = len(t.Spans) > 0 && t.Spans[0][0] < start
 	t.Spans = t.From(start)

@@ -1,7 +1,0 @@
-package keys
-
-// Row says what a record does to its record key.
-type Row struct {
-	Key     uint64 // a digest of topic and record key; 0 if the record has none, or is a value without an id
-	Deletes bool   // it is a tombstone without an id
-}
