@@ -10,6 +10,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/report/counts"
+	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/tap"
@@ -302,7 +303,7 @@ func TestHeartbeatsAreNoException(t *testing.T) {
 	}
 }
 
-// Ids that are only in memory are lost at a restart. That matters only if the topic has messages from before.
+// Without filling, ids are lost with their STATE_DIR. That matters only if the topic has messages from before.
 func TestIDsFromBeforeTheStartAreMissed(t *testing.T) {
 	t.Parallel()
 	first := NewRuledRig(t)
@@ -311,8 +312,9 @@ func TestIDsFromBeforeTheStartAreMissed(t *testing.T) {
 	}
 	Expect(t, "notices of the first process", first.Notices(), []proxy.Notice{})
 	next := NewRigBefore(t, first.Broker, first.Broker.ListenAddrs(), ByContent)
-	write(next.Dial(t), Plain(0, "a", Recent))
-	Expect(t, "topic", next.SaidOnce(t, "earlier messages whose ids", "STATE_DIR").Topic, Topic)
+	next.WatchEarlierIDs()
+	write(next.Dial(t), Plain(0, "c", Recent))
+	next.Logged(t, notice.IDsFromBefore.Text)
 }
 
 // A producer whose batches all fail, or are all repeats, is the one that a user looks for on the page.

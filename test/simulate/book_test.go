@@ -204,7 +204,7 @@ func replaced(m *message, row []*message) bool {
 
 // isShielded reports whether a stream must get from Oncegate what an idempotent producer gets from Kafka.
 func (s *stream) isShielded() bool {
-	hasWriter := !s.plan.idempotent || s.w.plan.ids.place != noRule && s.w.plan.change == ruleChange{}
+	hasWriter := !s.plan.idempotent || s.w.plan.ids.place != nowhere && s.w.plan.change == ruleChange{}
 	return s.w.dedup && !s.w.direct && hasWriter && !s.plan.noAcks && s.w.plan.hidesFaults()
 }
 
@@ -233,7 +233,7 @@ func mayOvertake(y, x *message) bool {
 func (m *message) isStoredAgain() bool {
 	p := &m.of.w.plan
 	isHidden := m.compacted && !p.onlyElections() || p.setting.writeOnly && len(m.tries) > 1 && !m.of.plan.idempotent
-	return isHidden && (m.hasID() || m.of.plan.idempotent && p.ids.place != noRule)
+	return isHidden && (m.hasID() || m.of.plan.idempotent && p.ids.place != nowhere)
 }
 
 // followsSecondCopy reports whether m's first copy lies before the second one of another message in its row. m must
@@ -248,7 +248,7 @@ func followsSecondCopy(m *message, row []*message) bool {
 // with its key.
 func allowedDuplicates(m *message, row []*message) int {
 	retries := len(m.tries) - 1
-	hasRule := m.of.w.plan.ids.place != noRule
+	hasRule := m.of.w.plan.ids.place != nowhere
 	switch {
 	case m.isStoredAgain(), followsSecondCopy(m, row): // also if it came only once, in a slot that had to be read back
 		return retries + 1

@@ -9,7 +9,7 @@ import (
 // drawHints returns a plan in which librdkafka has a backlog when some leaders move, and the errors name the next ones.
 func drawHints(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, 21))
-	place := pick(r, noRule, inMemory, inStore)
+	place := pick(r, nowhere, inMemory, inStore)
 	s := setting{kafka: pick[time.Duration](r, 70, 120, 200) * time.Millisecond, logins: r.IntN(4) == 0, listsRights: true, namesLeaders: true}
 	if place == inStore {
 		s.store = pick(r, time.Millisecond, 5*time.Millisecond)
@@ -58,7 +58,7 @@ func TestOwnLoginWaitsLittleLongerInAnElection(t *testing.T) {
 	var ratios []float64
 	sum := 0.0
 	for seed := uint64(1); len(ratios) < runs; seed++ {
-		if p := drawHints(seed); p.setting.logins && p.ids.place == noRule {
+		if p := drawHints(seed); p.setting.logins && p.ids.place == nowhere {
 			w := check(t, p, options{})
 			ratio := w.longestWait(0).Seconds() / w.twin(t, p, options{direct: true}).longestWait(0).Seconds()
 			ratios, sum = append(ratios, ratio), sum+ratio
@@ -78,7 +78,7 @@ func TestSearchSkipsABusyPartitionsPast(t *testing.T) {
 			if isShort() {
 				t.Skip("it is slow with the race detector")
 			}
-			p := streamsOver(noRule, 1, setting{kafka: 70 * time.Millisecond, logins: true, listsRights: true, namesLeaders: true})
+			p := streamsOver(nowhere, 1, setting{kafka: 70 * time.Millisecond, logins: true, listsRights: true, namesLeaders: true})
 			stream := librdkafka
 			stream.rate, stream.padding, stream.batchSize, stream.lasts = 200, 5000, 64<<10, 21*time.Second
 			p.journal, p.streams = true, []streamPlan{stream}
@@ -108,7 +108,7 @@ func TestJoinedSlotIsReadOnce(t *testing.T) {
 // kafkajs sends newer values while it waits to retry. A batch that the former leader has refused must not be stored
 // ahead of them, since its retry would then be a duplicate.
 func TestRefusedBatchIsNotStoredUnasked(t *testing.T) {
-	p := streamsOver(noRule, 1, setting{kafka: 70 * time.Millisecond, logins: true, listsRights: true, writeOnly: true})
+	p := streamsOver(nowhere, 1, setting{kafka: 70 * time.Millisecond, logins: true, listsRights: true, writeOnly: true})
 	c := kafkajs
 	c.rate, c.keys, c.lasts, c.sendsPast = 50, 2, p.warmUp()+2*time.Second, 600*time.Millisecond
 	p.streams, p.faults = []streamPlan{c}, []fault{{moment: taken, from: p.warmUp(), action: elect}}

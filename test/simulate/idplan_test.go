@@ -26,7 +26,7 @@ type idsPlan struct {
 type idPlace int
 
 const (
-	noRule idPlace = iota
+	nowhere idPlace = iota
 	inMemory
 	inStore
 	idPlaces
@@ -36,7 +36,7 @@ var placeNames = [idPlaces]string{"none", "memory", "shared"}
 
 // kinds has the functions that draw a plan with clients from a seed.
 var kinds = map[string]func(seed uint64) plan{
-	"none":            noRule.plan,
+	"none":            nowhere.plan,
 	"memory":          inMemory.plan,
 	"shared":          inStore.plan,
 	"memory-payments": inMemory.payments,
@@ -68,7 +68,7 @@ var keyWeights = [idPlaces][actions]int{
 func (place idPlace) plan(seed uint64) plan {
 	p := draw(seed)
 	p.kind = placeNames[place]
-	if place == noRule {
+	if place == nowhere {
 		return p
 	}
 	r := rand.New(rand.NewPCG(seed, uint64(place)))

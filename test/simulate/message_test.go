@@ -40,7 +40,7 @@ func (m *message) String() string {
 
 // hasID reports whether the message has an id that a rule reads.
 func (m *message) hasID() bool {
-	return m.of.w.plan.ids.place != noRule && strings.Contains(m.content, "#")
+	return m.of.w.plan.ids.place != nowhere && strings.Contains(m.content, "#")
 }
 
 // makeMessages decides what the application makes, and when. They don't depend on what happens in the

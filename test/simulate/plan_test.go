@@ -336,7 +336,7 @@ func (c clientPlan) String() string {
 func (p plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d brokers, %d partitions, UPSTREAM_GIVE_UP=%v, DEDUP_IDLE=%v, STATE_DIR set: %v\n", p.seed, p.brokers, p.partitions, p.giveUp, p.idle, p.journal)
-	if p.ids.place != noRule {
+	if p.ids.place != nowhere {
 		fmt.Fprintf(&b, "  %v\n", p.ids)
 	}
 	if p.ids.place == inStore {

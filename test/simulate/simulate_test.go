@@ -79,7 +79,7 @@ func TestSeeds(t *testing.T) {
 		case t.Failed():
 		case sum.faults() < sum.runs:
 			t.Errorf("only %d faults struck in %d runs", sum.faults(), sum.runs)
-		case place != noRule && sum.repeats == 0:
+		case place != nowhere && sum.repeats == 0:
 			t.Error("no application has repeated a key")
 		case place == inStore && sum.pipelines == 0:
 			t.Error("no claim has travelled through the simulated network, so no fault could strike one")
@@ -164,7 +164,7 @@ func explain(t *testing.T, w *world, o options) {
 // again returns the command that repeats the run of a plan's seed.
 func again(p plan, o options) string {
 	s := fmt.Sprintf("go test ./test/simulate -count=1 -v -run TestSeed$ -seed %d", p.seed)
-	if p.ids.place != noRule {
+	if p.ids.place != nowhere {
 		s += " -keys " + p.kind
 	}
 	if o.control {

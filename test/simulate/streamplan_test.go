@@ -75,7 +75,7 @@ var streamKinds = []streamKind{
 // streamsOver returns a plan with one Oncegate and three brokers, to which streams can be added.
 func streamsOver(place idPlace, partitions int, s setting) plan {
 	p := plan{seed: 1, brokers: 3, partitions: partitions, giveUp: 25 * time.Second, idle: 5 * time.Minute, setting: s}
-	if place != noRule {
+	if place != nowhere {
 		p.ids = idsPlan{place: place, by: records.ByHeader, sites: 1}
 	}
 	return p
@@ -88,7 +88,7 @@ func (p plan) warmUp() time.Duration {
 
 // drawStreams returns a plan without faults whose streams last so long after the warm-up.
 func drawStreams(r *rand.Rand, seed uint64, lasts time.Duration) plan {
-	place := pick(r, noRule, inMemory, inStore)
+	place := pick(r, nowhere, inMemory, inStore)
 	s := setting{kafka: pick[time.Duration](r, 2, 20, 70, 200) * time.Millisecond, compacted: r.IntN(3) == 0, logins: r.IntN(4) == 0}
 	if place == inStore {
 		s.store = pick(r, time.Millisecond, 5*time.Millisecond, 20*time.Millisecond)
@@ -187,7 +187,7 @@ func drawFaults(seed uint64) plan {
 func drawHidden(seed uint64) plan {
 	r := rand.New(rand.NewPCG(seed, 17))
 	p := drawFaults(seed)
-	if p.ids.place == noRule {
+	if p.ids.place == nowhere {
 		p.ids = idsPlan{place: inMemory, by: records.ByHeader, sites: 1}
 	}
 	p.journal, p.setting.listsRights, p.streams = true, true, p.streams[:1]

@@ -59,7 +59,7 @@ func check(t *testing.T, p plan, o options) *world {
 //   - With a shared store, an idempotent producer's batches are not joined if records without an id are equal.
 func missesGoals(p plan) bool {
 	equalTombstones := func(s streamPlan) bool { return s.idempotent && s.tombstones > 0 && !s.tombstoneIDs && s.keys > 0 }
-	return p.onlyElections() && p.setting.logins && p.ids.place != noRule || p.ids.place == inStore && slices.ContainsFunc(p.streams, equalTombstones)
+	return p.onlyElections() && p.setting.logins && p.ids.place != nowhere || p.ids.place == inStore && slices.ContainsFunc(p.streams, equalTombstones)
 }
 
 // In each plan with streams, the invariants of the package comment must hold.
@@ -174,10 +174,10 @@ func namedStreams() []regression {
 	return []regression{
 		{"rows outlive an election", with(streamsOver(inStore, 1, setting{kafka: 2 * ms, store: ms}), rows, 3)},
 		{"rows outlive lost answers with a login", lostAnswers},
-		{"librdkafka far away", with(streamsOver(noRule, 1, setting{kafka: 70 * ms}), plain, 0)},
-		{"kafkajs with two hundred in flight", with(streamsOver(noRule, 1, setting{kafka: 200 * ms}), single, 0)},
-		{"batches that are too large to be joined", with(streamsOver(noRule, 1, setting{kafka: 70 * ms}), large, 0)},
-		{"two megabytes a second far away", with(streamsOver(noRule, 1, setting{kafka: 200 * ms}), bulk, 0)},
+		{"librdkafka far away", with(streamsOver(nowhere, 1, setting{kafka: 70 * ms}), plain, 0)},
+		{"kafkajs with two hundred in flight", with(streamsOver(nowhere, 1, setting{kafka: 200 * ms}), single, 0)},
+		{"batches that are too large to be joined", with(streamsOver(nowhere, 1, setting{kafka: 70 * ms}), large, 0)},
+		{"two megabytes a second far away", with(streamsOver(nowhere, 1, setting{kafka: 200 * ms}), bulk, 0)},
 		{"five full batches in flight", with(streamsOver(inMemory, 1, far), fullJava, 0)},
 		{"five full batches in flight without idempotence", with(streamsOver(inMemory, 1, far), fullPlainJava, 0)},
 		{"a far store and tombstones", with(streamsOver(inStore, 1, farStore), someTombstones, 0)},
@@ -205,14 +205,14 @@ func namedStreams() []regression {
 		{"all leaders move while a client with a login retries", drawHints(294)},
 		{"nine partitions move, and each has its own requests", drawHints(215)},
 		{"a request comes just after the error that names the next leader", drawHints(210)},
-		{"three elections far away", with(streamsOver(noRule, 1, setting{kafka: 200 * ms}), updates, 3)},
+		{"three elections far away", with(streamsOver(nowhere, 1, setting{kafka: 200 * ms}), updates, 3)},
 		{"an election with ids, and five requests in flight", drawElections(87)},
 		{"an election of many partitions with ids in memory", with(streamsOver(inMemory, 60, far), busySarama, 1)},
 		{"an election of many partitions with ids in a store", with(streamsOver(inStore, 60, farWithStore), busySarama, 1)},
 		{"an election of many partitions with reused producer ids", with(streamsOver(inMemory, 60, far), busyJava, 1)},
 		{"an election of many partitions with Java and a store", with(streamsOver(inStore, 60, farWithStore), busyJava, 1)},
 		{"an election of many partitions with librdkafka", with(streamsOver(inMemory, 60, far), plain, 1)},
-		{"an election of many partitions without a rule", with(streamsOver(noRule, 60, far), busySarama, 1)},
+		{"an election of many partitions without a rule", with(streamsOver(nowhere, 60, far), busySarama, 1)},
 	}
 }
 

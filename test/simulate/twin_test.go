@@ -26,7 +26,7 @@ func judge(t *testing.T, p plan, o options) *world {
 		w.compareDuplicates(twin)
 		before := len(w.found)
 		w.compareElections(twin, o)
-		if len(w.found) > before && p.setting.logins && p.ids.place == noRule && !recurs(t, p, o) {
+		if len(w.found) > before && p.setting.logins && p.ids.place == nowhere && !recurs(t, p, o) {
 			w.tracef("that was chance: it does not recur")
 			w.found = w.found[:before]
 		}
@@ -96,7 +96,7 @@ func (w *world) compareElections(twin *world, o options) {
 		return
 	}
 	extra := 2 * w.plan.setting.store
-	if p := &w.plan; p.setting.compacted && p.ids.place == noRule && !p.setting.logins {
+	if p := &w.plan; p.setting.compacted && p.ids.place == nowhere && !p.setting.logins {
 		extra += 3 * p.setting.kafka
 	}
 	for i, s := range w.streams {
@@ -113,7 +113,7 @@ func (w *world) longestWait(stream int) time.Duration {
 // compareDuplicates checks that the retries of clients cause no more duplicates than with Kafka alone.
 // Under a rule, they are not compared: a client that logs in itself and sends tombstones can have more of them.
 func (w *world) compareDuplicates(twin *world) {
-	if w.plan.ids.place == noRule && w.sum.duplicates > twin.sum.duplicates {
+	if w.plan.ids.place == nowhere && w.sum.duplicates > twin.sum.duplicates {
 		w.violate("doubled: retries have caused %d duplicates; with Kafka alone, %d", w.sum.duplicates, twin.sum.duplicates)
 	}
 }

@@ -98,7 +98,7 @@ func simulate(t *testing.T, p plan, o options) (w *world) {
 	switch {
 	case w.hasStreams():
 		w.book = newBook(w)
-	case p.ids.place != noRule:
+	case p.ids.place != nowhere:
 		w.ledger = make(ledger)
 	}
 	if p.ids.place == inStore && w.dedup && !w.direct {

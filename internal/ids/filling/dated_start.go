@@ -3,47 +3,43 @@ package filling
 import (
 	"context"
 
+	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
-// findDatedStarts moves the start of each window back to the first batch that was written in it. Kafka finds an offset by the
-// records' timestamps, so it passes over batches with old ones, whatever their dates.
-//
-// One look shows that a partition has no such batch. Otherwise a binary search follows, which a batch with old timestamps and
-// without a date can end too early.
+// findDatedStarts moves the start of each window back to the first batch that was written in it; see refill.StartSearch.
 func findDatedStarts(ctx context.Context, log *kafkalog.Reader, all []*partition, since int64) error {
-	lowest := make(map[int32]int64) // by partition: its start is not before this offset
+	searches := make(map[*partition]*refill.StartSearch)
 	for _, p := range all {
-		lowest[p.index] = p.oldest
+		if p.err == nil {
+			searches[p] = new(refill.NewStartSearch(p.oldest, p.start))
+		}
 	}
-	for isFirst := true; ; isFirst = false {
-		probes := make(map[int32]int64)
-		for _, p := range all {
-			switch low := lowest[p.index]; {
-			case p.err != nil || low >= p.start:
-			case isFirst:
-				probes[p.index] = p.start - 1
-			default:
-				probes[p.index] = low + (p.start-low)/2
+	for {
+		offsets := make(map[int32]int64)
+		for p, s := range searches {
+			if offset, ok := s.Next(); ok {
+				offsets[p.index] = offset
+			} else {
+				p.start = s.Start
+				delete(searches, p)
 			}
 		}
-		found, err := kafkalog.FirstHeaders(ctx, log, probes)
-		if err != nil || len(probes) == 0 {
+		found, err := kafkalog.HeadersFrom(ctx, log, offsets)
+		if err != nil || len(offsets) == 0 {
 			return err
 		}
-		for _, p := range all {
-			switch probe, isOpen := probes[p.index]; {
-			case !isOpen:
-			case isWrittenSince(found[p.index], since):
-				p.start = max(lowest[p.index], min(probe, found[p.index].BaseOffset))
-			default:
-				lowest[p.index] = probe + 1
+		for p, s := range searches {
+			var seen []refill.Seen
+			for _, h := range found[p.index] {
+				seen = append(seen, refill.Seen{Offset: h.BaseOffset, IsInWindow: isWrittenSince(h, since)})
 			}
+			s.Saw(seen)
 		}
 	}
 }
 
 func isWrittenSince(h *wire.BatchHeader, since int64) bool {
-	return h != nil && (h.MaxTimestamp >= since || h.BaseTimestamp >= since && !h.HasDeleteHorizon())
+	return h.MaxTimestamp >= since || h.BaseTimestamp >= since && !h.HasDeleteHorizon()
 }

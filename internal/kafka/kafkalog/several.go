@@ -41,11 +41,11 @@ func (r *Reader) fetchEach(ctx context.Context, offsets map[int32]int64, size in
 	return answers, nil
 }
 
-// FirstHeaders returns the header of the first batch from an offset on, for each partition that shows one. It fails
+// HeadersFrom returns the headers of a few batches from an offset on, for each partition that shows any. It fails
 // if the leader refuses a partition for now. One that it refuses for good shows none.
-func FirstHeaders(ctx context.Context, r *Reader, offsets map[int32]int64) (map[int32]*wire.BatchHeader, error) {
+func HeadersFrom(ctx context.Context, r *Reader, offsets map[int32]int64) (map[int32][]*wire.BatchHeader, error) {
 	const usualBatch = 16 << 10
-	found, left := make(map[int32]*wire.BatchHeader), maps.Clone(offsets)
+	found, left := make(map[int32][]*wire.BatchHeader), maps.Clone(offsets)
 	for before := -1; len(left) > 0 && len(found) > before; {
 		before = len(found)
 		answers, err := r.fetchEach(ctx, left, usualBatch)
@@ -57,10 +57,8 @@ func FirstHeaders(ctx context.Context, r *Reader, offsets map[int32]int64) (map[
 				return nil, fmt.Errorf("can't read %s/%d: %w", r.Topic, index, sarama.KError(p.ErrorCode))
 			}
 			headers(p.RecordBatches, func(h *wire.BatchHeader, _ []byte) {
-				if found[index] == nil {
-					found[index] = h
-					delete(left, index)
-				}
+				found[index] = append(found[index], h)
+				delete(left, index)
 			})
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/filling"
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/test/kit/redis"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -50,6 +51,7 @@ func idAt(offset int64) ids.ID { return ids.ID{0x6964696469646964, uint64(offset
 func newIndexRig(t *testing.T, isShared bool) *indexRig {
 	r := &indexRig{t: t}
 	cfg := Config{Rules: []Rule{{Topics: "payments", By: records.ByContent}}, Window: time.Hour, Bytes: 1 << 20}
+	cfg.Journal = journal.Config{Dir: t.TempDir(), Log: zap.NewNop()}
 	var err error
 	if isShared {
 		r.server = redis.Start(t)

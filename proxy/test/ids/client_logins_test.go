@@ -260,9 +260,8 @@ func TestIDsOfAClientWithoutALogin(t *testing.T) {
 	Expect(t, "pending keys", r.IDs.Stats().Pending, 0)
 }
 
-// Keys are only in memory, and Oncegate is killed. It finds an idempotent producer's batches with the
-// producer's own login.
-func TestLoansOfOwnLogins(t *testing.T) {
+// Oncegate is killed. It recognises an idempotent producer's retry, also if that may not read.
+func TestOwnLoginsAcrossAKill(t *testing.T) {
 	t.Parallel()
 	for user, batches := range map[string][]string{"both": {"ab", "bc", "d"}, "writer": {"ab", "c", "d"}} {
 		r := newLoginsRig(t)
@@ -273,7 +272,7 @@ func TestLoansOfOwnLogins(t *testing.T) {
 			last, next = producer.Batch(next, letters), next+int32(len(letters))
 			Expect(t, letters, c.Produce(ProduceRequest(9, -1, last))[0].Code, 0)
 		}
-		r = r.anew()
+		r = r.anew(r.KeptIDs(t))
 		for _, b := range []Batch{last, producer.Batch(next, "e")} {
 			Expect(t, "after the kill", r.write(user, b).Code, 0)
 		}

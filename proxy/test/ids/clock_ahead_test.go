@@ -58,6 +58,15 @@ func TestIDsWithOldTimestampsAreReadBack(t *testing.T) {
 	})
 }
 
+// A message without an id gets no date, and nor does one that is put back.
+func TestAnUndatedBatchHidesNoDatedOne(t *testing.T) {
+	t.Parallel()
+	before := NewRig(t, ByHeader, filling)
+	stored(t, before, aheadBy(twoDaysAgo, "a b c"))
+	Expect(t, "a write past Oncegate", before.Direct(t).Produce(ProduceRequest(9, -1, aheadBy(twoDaysAgo, "d")))[0].Code, 0)
+	Expect(t, "repeats", stored(t, podOn(t, before.Broker, ByHeader, filling), aheadBy(twoDaysAgo, "a b c")), 0)
+}
+
 func TestOldTimestampsMakeNoWindowLonger(t *testing.T) {
 	t.Parallel()
 	const window = 3 * time.Second

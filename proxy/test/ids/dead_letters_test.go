@@ -17,7 +17,6 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/proxy"
-	"github.com/oncegate/oncegate/proxy/step/topics"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/audited"
 	"github.com/oncegate/oncegate/test/kit/fake"
@@ -359,53 +358,6 @@ func TestDeadLetterOfAMessageOvertakenBeforeARestart(t *testing.T) {
 			b.Values = "a"
 			Expect(t, "the retry", r.Insist(t, b).Code, 0)
 			r.keeps("aB")
-		})
-	}
-}
-
-// A rival was on its way into a producer's first or second slot when Oncegate was killed. It arrives just before the
-// retry's write.
-func TestDeadLetterOfAMessageOvertakenAfterARestart(t *testing.T) {
-	t.Parallel()
-	for dead := range keepers {
-		t.Run(dead, func(t *testing.T) {
-			for _, tc := range []struct {
-				earlier       string // the producer's earlier message, if any
-				isOvertaken   bool
-				hasAppendTime bool // then each success has a time, not only that for a full slot
-			}{{"", false, false}, {"", true, false}, {"x", false, false}, {"x", true, false}, {"x", true, true}} {
-				r := lettersRig{Rig: NewRig(t, ByHeader, keepers[dead]), t: t, dead: dead}
-				audited.CreateTopic(t, audited.Client(t, r.Broker), dead, 1, forEver)
-				direct := r.Direct(t)
-				producerID := direct.ProducerID()
-				request := func(first int32, values, ids string) *kmsg.ProduceRequest {
-					b := messages(0, values, ids)
-					b.PID, b.Epoch, b.First = producerID, 0, first
-					return ProduceRequest(9, -1, b)
-				}
-				slot := int32(len(tc.earlier))
-				if slot > 0 {
-					Expect(t, "an earlier batch", direct.Produce(request(0, tc.earlier, "0"))[0].Code, 0)
-				}
-
-				if tc.hasAppendTime {
-					known := r.Kafka.Topics()
-					known.Learn(Topic, r.Broker.TopicInfo(Topic).TopicID)
-					known.WithLog(topics.Partition{Topic: known.Handle([]byte(Topic), [16]byte{})}, func(l *topics.Log) { l.Clock = topics.LogAppendTime })
-				}
-				underWay, goOn := holdFirstWrite(r.Broker)
-				c, retry := r.Dial(t), request(slot, "a", "1")
-				id := c.Send(retry)
-				<-underWay
-				want := []string{"a" + tc.earlier, ""}
-				if tc.isOvertaken {
-					Expect(t, "the rival", direct.Produce(request(slot, "B", "1"))[0].Code, 0)
-					want = []string{"B" + tc.earlier, "a"}
-				}
-				close(goOn)
-				Expect(t, "the retry", AnswersOf(c.Receive(retry, id))[0].Code, 0)
-				Expect(t, "topics", []string{r.values(Topic), r.values(dead)}, want)
-			}
 		})
 	}
 }

@@ -183,31 +183,3 @@ func forgetEnds(r *Rig) {
 		r.IDs.Sweep(time.Now().Add(time.Duration(i+1)*2*time.Minute), 0, 0)
 	}
 }
-
-// A new process reads what an idempotent producer has stored. That takes as many round trips for many partitions as for
-// few. Each partition's retry is recognised, though a record was skipped before.
-func TestProducersAreRecalledAtOnce(t *testing.T) {
-	t.Parallel()
-	took := make(map[int32]time.Duration)
-	for _, partitions := range []int32{2, 100} {
-		InBubble(t, func(t *testing.T, b *Bubble) {
-			broker := newWideBroker(b, partitions)
-			c := b.NewRigBefore(broker, broker.ListenAddrs(), ByHeader).Dial(t)
-			p := Idempotent{PID: c.ProducerID()}
-			mustStore(c, 0, inEach(p, partitions, 0, 'a')...)
-			mustStore(c, 0, inEach(p, partitions, 1, 'a')...)
-			mustStore(c, 1, inEach(p, partitions, 2, 'b')...)
-
-			r, m := newMeteredRig(b, broker)
-			c = r.Dial(t)
-			began := time.Now()
-			mustStore(c, 1, inEach(p, partitions, 2, 'b')...)
-			took[partitions] = time.Since(began)
-			m.atMost(t, kmsg.Produce, 0)
-			mustStore(c, 2, inEach(p, partitions, 3, 'c')...)
-		})
-	}
-	if took[2] < roundTrip || took[100] > took[2]+roundTrip {
-		t.Errorf("times on the bubble's clock, by the number of partitions: %v", took)
-	}
-}

@@ -1,25 +1,15 @@
 package ids_test
 
 import (
-	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
-// withoutMemory starts another proxy before the same broker, as after a kill without STATE_DIR.
-func withoutMemory(r *Rig, t *testing.T) *Rig {
-	t.Helper()
-	return NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader)
-}
-
-// Oncegate loses its keys. Kafka alone would recognise an idempotent producer's retries, so they are
+// Oncegate is killed. Kafka alone would recognise an idempotent producer's retries, so they are
 // stored once. An equal new message is no retry.
 func TestIdempotentProducerAcrossAKill(t *testing.T) {
 	t.Parallel()
@@ -46,7 +36,7 @@ func TestIdempotentProducerAcrossAKill(t *testing.T) {
 			for _, b := range all[:len(all)-1] {
 				Expect(t, "before", r.Insist(t, b).Code, 0)
 			}
-			r = withoutMemory(r, t)
+			r = r.AfterKill(t, ByHeader)
 			for _, b := range all[c.retried:] {
 				Expect(t, "after", r.Insist(t, b).Code, 0)
 			}
@@ -67,7 +57,7 @@ func TestIdempotentProducerWithoutTimestamps(t *testing.T) {
 	}
 	send(0, "ab")
 	send(2, "ac")
-	r = withoutMemory(r, t)
+	r = r.AfterKill(t, ByHeader)
 	send(2, "ac")
 	Expect(t, "log", r.Values(t), "abc")
 }
@@ -92,7 +82,7 @@ func TestIdempotentBatchInFlightAtAKill(t *testing.T) {
 			late := ProduceRequest(9, -1, p.Batch(2, c.late))
 			id := old.Send(late)
 			<-held
-			Expect(t, "the retry", withoutMemory(r, t).Insist(t, p.Batch(2, c.late)).Code, 0)
+			Expect(t, "the retry", r.AfterKill(t, ByHeader).Insist(t, p.Batch(2, c.late)).Code, 0)
 			release()
 			old.Receive(late, id)
 			Expect(t, "log", r.Values(t), c.want)
@@ -100,26 +90,7 @@ func TestIdempotentBatchInFlightAtAKill(t *testing.T) {
 	}
 }
 
-// Oncegate's user may not read the topic. Kafka still recognises the retries.
-func TestIdempotentProducerWithoutTheRightToRead(t *testing.T) {
-	t.Parallel()
-	r := NewRig(t, ByHeader)
-	r.Broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		r.Broker.KeepControl()
-		resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
-		resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: Topic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{ErrorCode: wire.TopicAuthorizationFailed}}}}
-		return resp, nil, true
-	})
-	p := Idempotent{PID: r.Dial(t).ProducerID()}
-	Expect(t, "before", []int16{r.Insist(t, p.Batch(0, "a")).Code, r.Insist(t, p.Batch(1, "X")).Code}, []int16{0, 0})
-	r = withoutMemory(r, t)
-	Expect(t, "after", []int16{r.Insist(t, p.Batch(1, "X")).Code, r.Insist(t, p.Batch(2, "X")).Code}, []int16{0, 0})
-	Expect(t, "log", r.Values(t), "aXX")
-	r.Logged(t, "can't read what an idempotent producer has stored before Oncegate started")
-}
-
-// A key is pending in a slot of the producer's, and the producer begins a new epoch. Kafka lets nobody
-// fill that slot any more, so the record gets another one at once.
+// An id is pending, and its producer begins a new epoch.
 func TestPendingIDOfAnOldEpoch(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, ByHeader)
@@ -132,48 +103,6 @@ func TestPendingIDOfAnOldEpoch(t *testing.T) {
 	Expect(t, "again", r.Insist(t, p.Batch(1, "a")).Code, 0)
 	Expect(t, "log", r.Values(t), "ba")
 	Expect(t, "unchecked records", r.Stats().IDsUnchecked.Load(), 0)
-}
-
-// Once a record was left out, messages without a key need STATE_DIR. The log says so. New records
-// don't count as duplicates, though they are read back.
-func TestProducerOutOfStepIsNamed(t *testing.T) {
-	t.Parallel()
-	r := NewRig(t, ByHeader)
-	p := Idempotent{PID: r.Dial(t).ProducerID()}
-	for first, letters := range []string{"a", "a", "X"} {
-		Expect(t, letters, r.Insist(t, p.Batch(int32(first), letters)).Code, 0)
-	}
-	Expect(t, "left out", []uint64{r.Stats().IDsLeftOut.Load(), r.Stats().Duplicates.Load()}, []uint64{1, 1})
-	r.Logged(t, "a retry of its messages without an id can be stored twice")
-	r.SaidOnce(t, "if Oncegate is restarted without enforce", "STATE_DIR")
-}
-
-// A producer's records have old timestamps, as in a backfill. To find its batches, Oncegate reads only
-// the end of the partition.
-func TestLittleIsReadForOldTimestamps(t *testing.T) {
-	t.Parallel()
-	r := NewRig(t, ByHeader)
-	direct := r.Direct(t)
-	for range 20 {
-		direct.Produce(ProduceRequest(9, 1, Plain(0, strings.Repeat("z", 1000), Recent)))
-	}
-	p := Idempotent{PID: r.Dial(t).ProducerID()}
-	send := func(r *Rig, first int32, letters string) {
-		b := p.Batch(first, letters)
-		b.Timestamp -= time.Hour.Milliseconds()
-		Expect(t, letters, r.Insist(t, b).Code, 0)
-	}
-	send(r, 0, "a")
-	var early atomic.Bool
-	r.Broker.ControlKey(int16(kmsg.Fetch), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		if r.Broker.KeepControl(); req.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset < 19_000 {
-			early.Store(true)
-		}
-		return nil, nil, false
-	})
-	send(withoutMemory(r, t), 1, "ab")
-	Expect(t, "log end", direct.End(0), 20_002)
-	Expect(t, "the beginning was read", early.Load(), false)
 }
 
 // A retry is joined with the producer's next batch. No repeat is skipped, so there is nothing to warn of.

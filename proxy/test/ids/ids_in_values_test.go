@@ -123,7 +123,7 @@ func TestRegistryIsDown(t *testing.T) {
 // Wherever the log is read, the record must not count as missing.
 func TestLogIsReadWhileTheRegistryIsDown(t *testing.T) {
 	t.Parallel()
-	for _, where := range []string{"slot", "loan", "rebuild"} {
+	for _, where := range []string{"slot", "rebuild"} {
 		t.Run(where, func(t *testing.T) {
 			t.Parallel()
 			registry, store := newSchemas(t), func(*proxy.Config) {}
@@ -132,16 +132,8 @@ func TestLogIsReadWhileTheRegistryIsDown(t *testing.T) {
 				store = Sharing(t, redis.Start(t))
 			}
 			before, l := NewLyingRig(t, WithCode(InDoubt), store, registry.byAvro(t))
-			if where == "loan" { // its first record is left out, so the log does not have its sequences
-				Expect(t, "earlier", persist(before, t, Valued{Words: "1:x"}), 0)
-				pid := before.Dial(t).ProducerID()
-				Expect(t, "a repeat", persist(before, t, Valued{Words: "1:x 1:y", PID: pid}), 0)
-				first, retry, want = Valued{Words: "1:a 1:b", PID: pid, First: 2}, Valued{Words: "2:a 2:b", PID: pid, First: 2}, 4
-				Expect(t, "first", persist(before, t, first), 0)
-			} else {
-				l.Once()
-				Expect(t, "first", before.Dial(t).Code(first), InDoubt)
-			}
+			l.Once()
+			Expect(t, "first", before.Dial(t).Code(first), InDoubt)
 			registry.down.Store("1")
 			changes, code := []func(*proxy.Config){store, registry.byAvro(t)}, int16(wire.NotEnoughReplicas)
 			if where == "rebuild" {

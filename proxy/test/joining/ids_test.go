@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -199,31 +198,19 @@ func TestPartsOfAnUnansweredBatch(t *testing.T) {
 	})
 }
 
-// With keys only in memory, a joined batch has its client's producer id. Another process must be able to find it.
-func TestPartsOfABorrowedBatchAfterARestart(t *testing.T) {
+// After a kill, the parts of a joined batch come back one by one.
+func TestPartsOfAJoinedBatchAfterAKill(t *testing.T) {
 	t.Parallel()
-	for _, mayRead := range []bool{true, false} {
-		r := NewStrictRig(t, 1<<20)
-		if !mayRead {
-			r.Broker.ControlKey(int16(kmsg.DescribeProducers), func(req kmsg.Request) (kmsg.Response, error, bool) {
-				r.Broker.KeepControl()
-				resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
-				resp.Topics = []kmsg.DescribeProducersResponseTopic{{Topic: Topic, Partitions: []kmsg.DescribeProducersResponseTopicPartition{{ErrorCode: kerr.TopicAuthorizationFailed.Code}}}}
-				return resp, nil, true
-			})
-		}
-		c := r.Dial(t)
-		all := Singles(-1, c.ProducerID(), "a bc d")
-		c.Burst(all...)
-		Expect(t, "joined", r.Produces.Load() == 1, mayRead)
-		c = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader).Dial(t)
-		for _, req := range all {
-			for attempt := 0; c.Produce(req)[0].Code != 0; attempt++ {
-				Expect(t, "attempts end", attempt < 5, true)
-			}
-		}
-		Expect(t, "log", r.Values(t), "abcd")
+	r := NewStrictRig(t, 1<<20)
+	c := r.Dial(t)
+	all := Singles(-1, c.ProducerID(), "a bc d")
+	c.Burst(all...)
+	Expect(t, "requests upstream", r.Produces.Load(), 1)
+	c = r.AfterKill(t, ByHeader).Dial(t)
+	for _, req := range all {
+		Expect(t, "a retry", c.Produce(req)[0].Code, 0)
 	}
+	Expect(t, "log", r.Values(t), "abcd")
 }
 
 func TestCompressedBatchesAreJoined(t *testing.T) {

@@ -120,3 +120,17 @@ func (r *Journaled) KillForLong(t *testing.T, change ...func(*proxy.Config)) *Jo
 	j.Close()
 	return NewJournaled(t, r.Broker, dir, change...)
 }
+
+// KeptIDs returns a change that gives a proxy a copy of the rig's journal of ids, as a kill would leave it now. It must follow the
+// change that sets the rules.
+func (r *Rig) KeptIDs(t *testing.T) func(*proxy.Config) {
+	dir := t.TempDir()
+	Expect(t, "copying the ids", os.CopyFS(dir, os.DirFS(r.idsDir)), nil)
+	return func(c *proxy.Config) { c.IDs.Journal = journal.Config{Dir: dir, Log: c.Log} }
+}
+
+// AfterKill starts another proxy before the rig's broker, with KeptIDs.
+func (r *Rig) AfterKill(t *testing.T, change ...func(*proxy.Config)) *Rig {
+	t.Helper()
+	return NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), append(change, r.KeptIDs(t))...)
+}

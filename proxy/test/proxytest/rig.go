@@ -43,6 +43,8 @@ type Rig struct {
 	BrokerAddr string // of the listener for broker 0
 	// Network connects its clients; nil means TCP.
 	Network func(ctx context.Context, addr string) (net.Conn, error)
+
+	idsDir string
 }
 
 // Topic exists on each embedded broker, with so many Partitions.
@@ -122,7 +124,7 @@ func StartRig(t *testing.T, up upstream.Config, broker *kfake.Cluster, change ..
 	case <-time.After(wait.Limit):
 		t.Fatal(cluster.Err())
 	}
-	return &Rig{Proxy: p, Parts: PartsOf(p), Broker: broker, Logs: logs, BrokerAddr: fmt.Sprintf("127.0.0.1:%d", cfg.BrokerBase), Network: up.Network}
+	return &Rig{Proxy: p, Parts: PartsOf(p), Broker: broker, Logs: logs, BrokerAddr: fmt.Sprintf("127.0.0.1:%d", cfg.BrokerBase), Network: up.Network, idsDir: cfg.IDs.Journal.Dir}
 }
 
 // FreePort returns the first of a few free ports in a row.

@@ -4,7 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 )
@@ -77,4 +80,19 @@ func TestAFormerDecisionCoversANewRetry(t *testing.T) {
 	clitest.ExpectOpen(t, 0)
 	clitest.Expect(t, clitest.RestorePayments+"--conflicts --id a", 0, "put back into payments: 0\n")
 	clitest.ExpectRecords(t, broker, "payments", 3)
+}
+
+func TestFindReadsTheFormerTopicWithOnlyItsRights(t *testing.T) {
+	t.Parallel()
+	var user []kfake.ACL
+	for _, topic := range []string{"payments", former} {
+		user = append(user, kfake.ACL{Resource: kmsg.ACLResourceTypeTopic, Name: topic, Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: kmsg.ACLOperationAll, Allow: true})
+	}
+	k, _ := clitest.Cluster(t, kfake.SeedTopics(1, former), kfake.EnableSASL(), kfake.EnableACLs(), kfake.User("PLAIN", "bob", "private", user...))
+	bob := clitest.Producer(t, k.ListenAddrs()[0], kgo.SASL(plain.Auth{User: "bob", Pass: "private"}.AsMechanism()), kgo.DisableIdempotentWrite())
+	clitest.Produce(t, bob, "payments", clitest.Payment("a", "1", 5, 0))
+	clitest.Produce(t, bob, former, clitest.LetterOf(clitest.Payment("a", "1", 6, 1), 0, true))
+	clitest.Set(t, "UPSTREAM_BROKERS="+k.ListenAddrs()[0], "IDEMPOTENCY_KEYS="+threeWords,
+		"UPSTREAM_SASL_MECHANISM=PLAIN", "UPSTREAM_SASL_USER=bob", "UPSTREAM_SASL_PASSWORD=private")
+	clitest.Expect(t, clitest.FindPayments+"--id a", 2, "1 kept as a conflict, 1 missing", "were not read", current)
 }

@@ -1,0 +1,40 @@
+package refill
+
+import (
+	"math/rand/v2"
+	"testing"
+)
+
+// search looks into a log with one message in each batch, and sees 32 batches at a time.
+func search(end int64, isInWindow func(offset int64) bool) (start int64, looks int) {
+	s := NewStartSearch(0, end)
+	for from, ok := s.Next(); ok; from, ok = s.Next() {
+		var seen []Seen
+		for offset := from; offset < min(from+32, end); offset++ {
+			seen = append(seen, Seen{offset, isInWindow(offset)})
+		}
+		s.Saw(seen)
+		looks++
+	}
+	return s.Start, looks
+}
+
+func TestTheFirstDatedBatchIsFoundAmongUndatedOnes(t *testing.T) {
+	for seed := range uint64(500) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		first, dated := r.Int64N(1e9), 1+r.Int64N(1<<r.IntN(30))
+		undated, each := r.Int64N(min(dated, maxUndated)), 1+r.Int64N(10)
+		start, looks := search(first+dated+undated, func(offset int64) bool {
+			return offset >= first && offset < first+dated && (offset-first)%each == 0
+		})
+		if start != first || looks > 100 {
+			t.Errorf("seed %d: %d looks find %d, want %d", seed, looks, start, first)
+		}
+	}
+}
+
+func TestALogWithoutDatesCostsFewLooks(t *testing.T) {
+	if start, looks := search(1e9, func(int64) bool { return false }); start != 1e9 || looks > 10 {
+		t.Errorf("%d looks find %d", looks, start)
+	}
+}
