@@ -27,7 +27,7 @@ func (p *Proxy) tick() {
 		p.receipts.Sweep(time.Now())
 		p.relay.Produce.Sweep(time.Now())
 		p.common.Leaders.Sweep(time.Now())
-		p.common.Originals.Sweep(time.Now())
+		p.originals.Sweep(time.Now())
 		p.ids.Sweep(time.Now(), now, uint32(p.cfg.Idle/time.Second))
 		p.noticeLosses()
 		p.watchOutages(now)

@@ -30,6 +30,14 @@ func (r *Record) IsExact() bool {
 	return r.LongSum != LongSum{} && (r.Sum != 0 || r.LongSum.head()&exactBit != 0)
 }
 
+// HasLongSum reports whether the record's rule must not miss a difference.
+func (r Record) HasLongSum() bool { return r.LongSum != LongSum{} }
+
+// IsUncompared reports whether the record's rule must not miss a difference, and its original has no digest of the same parts.
+func (r *Record) IsUncompared(original Place) bool {
+	return r.HasLongSum() && compared.CoverageOf(r.Sum, r.LongSum) != compared.CoverageOf(original.Sum, original.LongSum)
+}
+
 // At returns the place of the record at an offset of a partition.
 func (r *Record) At(partition int32, offset int64) Place {
 	return Place{Partition: partition, Offset: offset, Sum: r.Sum, LongSum: r.LongSum}

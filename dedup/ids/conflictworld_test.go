@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/turn"
+	"github.com/oncegate/oncegate/dedup/turn/ending"
 	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
@@ -90,7 +90,7 @@ func (w *world) close(slot Slot, writers Writers) bool {
 // giveUp ends a request that has written nothing into its own slot.
 func (w *world) giveUp(c *client) {
 	c.verdict.Claim = nil
-	w.endTurn(c, turn.GivenUp)
+	w.endTurn(c, ending.GivenUp)
 	c.batch, c.unused = "", false
 }
 

@@ -1,7 +1,6 @@
 // Package ids makes sure that only one record with each id is stored. An id is something that the user
 // has declared to be unique, such as a header with the number of a payment. It does not matter who sends
-// the record again, when, or to which partition. In this package's names, "key" means a digest of an id,
-// and not Kafka's record key.
+// the record again, when, or to which partition. The package sees only a digest of each id.
 //
 // An id is free at first. Before a record is sent to a broker, its id is claimed for a slot. A slot is a
 // producer id, an epoch and a sequence number in one partition; Kafka lets only one batch fill it. The id

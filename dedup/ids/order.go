@@ -13,6 +13,9 @@ type Producer struct {
 // numbers, since Oncegate stamps each batch again. If a batch fails, the later batches must fail too: some
 // clients treat the acknowledgement of a later batch as one for the earlier batch, too.
 type Order struct {
+	// SeesAll says that no batch can have gone through another Oncegate.
+	SeesAll bool
+
 	next map[Producer]producerSequence
 }
 
@@ -41,7 +44,8 @@ type Standing uint8
 
 const (
 	InOrder  Standing = iota // the next one, or a retry of a recent one
-	Early                    // a batch before it is missing
+	Early                    // a batch before it is missing, but may have gone through another Oncegate
+	AfterGap                 // a batch before it is missing
 	OldEpoch                 // the producer has begun a new epoch since
 	Stale                    // too old for a retry: the producer uses its sequences again
 )
@@ -61,10 +65,12 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 	at.used = now
 	at.gap = at.gap && sequence.After(first, at.next)
 	o.next[p] = at
-	if sequence.After(first, at.next) {
+	switch isEarly := sequence.After(first, at.next); {
+	case isEarly && o.SeesAll:
+		return AfterGap
+	case isEarly:
 		return Early
-	}
-	if int(at.stored) == len(at.firsts) && sequence.After(at.firsts[0], first) {
+	case int(at.stored) == len(at.firsts) && sequence.After(at.firsts[0], first):
 		return Stale
 	}
 	return InOrder
@@ -77,7 +83,7 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 // never come. That holds only within one connection: an old one may still deliver the same batches.
 func (o *Order) Resume(p Producer, epoch int16, first int32, link uint64) {
 	at, known := o.next[p]
-	if !known || at.epoch != epoch || !sequence.After(first, at.next) {
+	if o.SeesAll || !known || at.epoch != epoch || !sequence.After(first, at.next) {
 		return
 	}
 	wentBack := at.gap && at.link == link && !sequence.After(first, at.early)

@@ -88,7 +88,7 @@ func (t *Table) Continues(batch []Record) bool {
 func (t *Table) Settled(c *Claim, f func(id ID, at Place, stored bool)) {
 	for rank := range c.records {
 		if r := &c.records[rank]; c.asClaimed {
-			f(r.ID, r.At(c.Slot.Partition, offsetAt(c.offset, rank)), true)
+			f(r.ID, r.At(c.Slot.Partition, OffsetAt(c.offset, rank)), true)
 		} else {
 			at, stored := t.find(r.ID)
 			f(r.ID, at, stored)

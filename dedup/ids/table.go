@@ -6,7 +6,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 )
 
-// ID is a digest of a record's id and its topic. The zero Key stands for a record without an id. Such a
+// ID is a digest of a record's id and its topic. The zero ID stands for a record without an id. Such a
 // record is always new.
 type ID [2]uint64
 
@@ -56,14 +56,18 @@ type Claim struct {
 // Records returns the records whose ids were claimed.
 func (c *Claim) Records() []Record { return c.records }
 
-// HasOneOrder reports whether all writes of this table into the claim's slot had the order of Records.
-func (c *Claim) HasOneOrder() bool { return !c.mixed }
+// Rivalry says how the batches that have written all ids of a claim differ from the one that has made it.
+type Rivalry struct {
+	IsKnown         bool // otherwise other processes may have written into the slot, and no other field is set
+	HasOtherBatch   bool // there was a further batch
+	HasOtherContent bool // with other digests
+	HasOtherOrder   bool
+}
 
-// HasOneContent reports whether all writes of this table that had all ids of the claim also had the digests of Records.
-func (c *Claim) HasOneContent() bool { return !c.varied }
-
-// HasOneBatch reports whether this table has let only one batch write all ids of the claim.
-func (c *Claim) HasOneBatch() bool { return !c.refilled }
+// Rivalry returns what the claim's table has seen. That is all only if no other table knows the slot.
+func (c *Claim) Rivalry() Rivalry {
+	return Rivalry{IsKnown: true, HasOtherBatch: c.refilled, HasOtherContent: c.varied, HasOtherOrder: c.mixed}
+}
 
 // Over reports whether it is known what the claim's slot holds.
 func (c *Claim) Over() bool { return c.over }
@@ -195,6 +199,15 @@ type Verdict struct {
 	Changed int
 
 	positions []position // of each record in the batch; nil if all are written, in their order
+}
+
+// Written returns a copy of the records of a batch that the verdict writes.
+func (v *Verdict) Written(batch []Record) []Record {
+	written := make([]Record, len(v.Write))
+	for rank, i := range v.Write {
+		written[rank] = batch[i]
+	}
+	return written
 }
 
 // position is where a record is stored, or will be.
@@ -398,13 +411,13 @@ func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 		r := &batch[i]
 		c.asClaimed = c.asClaimed && *r == c.records[rank]
 		if r.ID != (ID{}) {
-			t.store(c, r, offsetAt(offset, rank))
+			t.store(c, r, OffsetAt(offset, rank))
 		}
 	}
 }
 
-// offsetAt returns the offset of the record at an index of a batch, or −1 if the batch's offset is unknown.
-func offsetAt(offset int64, rank int) int64 {
+// OffsetAt returns the offset of the record at an index of a batch, or −1 if the batch's offset is unknown.
+func OffsetAt(offset int64, rank int) int64 {
 	if offset < 0 {
 		return -1
 	}
@@ -452,7 +465,7 @@ func (t *Table) found(c *Claim, fingerprints []uint64, logged []Record, offset i
 			if logged != nil && (r.LongSum != LongSum{} || logged[ranks[0]].LongSum != LongSum{}) {
 				r.Sum, r.LongSum = logged[ranks[0]].Sum, logged[ranks[0]].LongSum
 			}
-			t.store(c, &r, offsetAt(offset, ranks[0]))
+			t.store(c, &r, OffsetAt(offset, ranks[0]))
 		} else {
 			t.free(c, r.ID)
 		}
@@ -471,12 +484,12 @@ func (v *Verdict) Offset(partition int32, offset int64) int64 {
 	}
 	// The usual case: all records were written, in their order.
 	if v.positions == nil && v.Claim != nil && v.Claim.Slot.Partition == partition {
-		return offsetAt(offset, 0)
+		return OffsetAt(offset, 0)
 	}
 	base := int64(-1)
 	for i, at := range v.positions {
 		if at.rank != storedBefore { // it lies among the records that were just written
-			at.Place = Place{Partition: v.Claim.Slot.Partition, Offset: offsetAt(offset, int(at.rank))}
+			at.Place = Place{Partition: v.Claim.Slot.Partition, Offset: OffsetAt(offset, int(at.rank))}
 		}
 		if at.Partition != partition || at.Place.Offset < 0 {
 			return -1

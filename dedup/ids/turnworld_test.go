@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/oncegate/oncegate/dedup/turn"
+	"github.com/oncegate/oncegate/dedup/turn/ending"
 	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
@@ -23,22 +23,22 @@ func with(set string, record byte) string {
 	return string(slices.Compact(all))
 }
 
-// endTurn carries out what turn.End says, as the proxy does.
-func (w *world) endTurn(c *client, outcome turn.Outcome) {
-	if w.bug == doubtVouches && outcome == turn.InDoubt {
-		outcome = turn.Stored
+// endTurn carries out what ending.Of says, as the proxy does.
+func (w *world) endTurn(c *client, outcome ending.Outcome) {
+	if w.bug == doubtVouches && outcome == ending.InDoubt {
+		outcome = ending.Stored
 	}
-	ending, claim := turn.End(turn.Turn{Outcome: outcome, OwnsSlot: c.ownsSlot}), c.verdict.Claim
-	switch news := ending.News; {
-	case news == turn.Nothing:
-		w.judgeRecords(c, ending)
+	end, claim := ending.Of(ending.Turn{Outcome: outcome, OwnsSlot: c.ownsSlot}), c.verdict.Claim
+	switch news := end.News; {
+	case news == ending.Nothing:
+		w.judgeRecords(c, end)
 	case w.store == nil:
 		if claim != nil {
 			w.table.Refused(claim)
 		}
-	case news == turn.Release && c.unused, news == turn.Free && c.ownsSlot:
+	case news == ending.Release && c.unused, news == ending.Free && c.ownsSlot:
 		w.free(c)
-	case news == turn.Leave, news == turn.Free:
+	case news == ending.Leave, news == ending.Free:
 		w.leave(claim.Slot)
 	}
 }
@@ -73,16 +73,16 @@ func (w *world) writeLetters(c *client) {
 }
 
 // judgeRecords notes which records of a turn are surely stored. After a last turn, the others get their letters.
-func (w *world) judgeRecords(c *client, ending turn.Ending) {
+func (w *world) judgeRecords(c *client, end ending.Ending) {
 	if !w.letters.isOn {
 		return
 	}
 	for _, i := range c.verdict.Write {
 		_, isStored := c.table.Place(c.records[i].ID)
 		switch {
-		case !ending.NeedsLetter(turn.Record{IsStored: isStored, HasRival: w.hasRival(c, i) && w.bug != rivalIgnored}):
+		case !end.NeedsLetter(ending.Record{IsStored: isStored, HasRival: w.hasRival(c, i) && w.bug != rivalIgnored}):
 			c.safe = with(c.safe, c.batch[i])
-		case c.verdict.Last && ending.Vouches:
+		case c.verdict.Last && end.Vouches:
 			w.letters.written = with(w.letters.written, c.batch[i])
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/oncegate/oncegate/dedup/produceerr"
-	"github.com/oncegate/oncegate/dedup/turn"
+	"github.com/oncegate/oncegate/dedup/turn/ending"
 	"github.com/oncegate/oncegate/test/kit/model"
 )
 
@@ -288,7 +288,7 @@ func (w *world) abandon(c *client) {
 	if a := c.attempt(); w.refusals > 0 && !slices.Contains(w.orphans, a) {
 		w.orphans = append(w.orphans, a)
 	}
-	w.endTurn(c, turn.InDoubt)
+	w.endTurn(c, ending.InDoubt)
 	c.verdict.Claim.writers += forEver
 	w.fail(c)
 }
@@ -359,9 +359,9 @@ func (w *world) refused(c *client) {
 
 // letGo ends a client's turn after a refusal, and gives it an error.
 func (w *world) letGo(c *client) {
-	outcome := turn.Refused
+	outcome := ending.Refused
 	if w.finals {
-		outcome = turn.RefusedForGood
+		outcome = ending.RefusedForGood
 	}
 	w.endTurn(c, outcome)
 	if c.unused {
@@ -376,9 +376,9 @@ func (c *client) isUnderWay() bool { return c.batch != "" && !c.claims && !c.joi
 // answer handles the broker's answer to a client's batch, as the proxy does.
 func (w *world) answer(c *client, at int) {
 	v, a := &c.verdict, c.attempt()
-	outcome := turn.InDoubt
+	outcome := ending.InDoubt
 	if at >= 0 {
-		outcome = turn.Stored
+		outcome = ending.Stored
 		w.arrive(a)
 	}
 	switch {

@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/ids/match"
+	"github.com/oncegate/oncegate/internal/ids/originals"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy/ids/idfilter"
@@ -40,7 +42,9 @@ type Config struct {
 
 	Windows        *windows.Table
 	Receipts       *receipts.Table
-	IDs            *idtable.Table   // nil if no topic has a rule
+	IDs            *idtable.Table // nil if no topic has a rule
+	Originals      *originals.Finder
+	DeadLetters    *deadletter.Writer
 	Journal        *journal.Journal // nil for none
 	Writers        *connections.Table
 	Ends           *peer.Watch
@@ -66,10 +70,8 @@ func (c *Config) InitSteps() *Config {
 	}
 	c.doubts.MaxBytes, c.doubts.MaxAge = c.MemoryBudget/8, c.InDoubtTTL
 	c.writer.Common, c.writer.ConnGeneration = c.Common, c.ConnGeneration
-	if c.IDs != nil {
-		c.Originals.Client, c.Originals.Cluster, c.Originals.Bytes = &c.Leaders, c.Cluster, c.IDs.Bytes/4
-	}
-	c.idfilter = idfilter.Config{Common: c.Common, IDs: c.IDs, Windows: c.Windows}
+	c.idfilter = idfilter.Config{Common: c.Common, IDs: c.IDs, Windows: c.Windows, Originals: c.Originals, DeadLetters: c.DeadLetters}
+	c.idfilter.Init()
 	return c
 }
 

@@ -21,10 +21,10 @@ func (s *Pipeline) countForwarded(p *step.Request) {
 			unchanged++
 			how = roster.InTransaction
 		case step.Stamped:
-			if b.IsExcepted && b.Rule != nil {
+			if b.IsExcepted && b.HasRule {
 				s.noticeExcepted(i, notice.RuleStampsExcepted)
 			}
-			if b.Rule != nil { // it is counted once the filter has decided
+			if b.HasRule { // it is counted once the filter has decided
 				continue
 			}
 			stamped++

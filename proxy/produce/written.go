@@ -31,11 +31,11 @@ func (s owner) Done(part *writer.Part) {
 	b := &p.Batches[part.Index]
 	b.WrittenAt = step.UnknownOffset
 	s.stamping.Settle(part)
-	if b.Rule != nil {
+	if b.HasRule {
 		s.countFiltered(part)
 	}
 	if part.Outcome == core.Stored {
-		if b.Rule != nil {
+		if b.HasRule {
 			s.idfilter.FinishWritten(part)
 		}
 		s.noteWritten(part)
@@ -113,7 +113,7 @@ func (s *Pipeline) noteNotWritten(part *writer.Part) {
 	if code := part.Response.ErrorCode; p.AcksRaised && !p.Acks0 && (code == wire.NotEnoughReplicas || code == wire.NotEnoughReplicasAfterAppend) {
 		s.client.CountException(counts.TooFewReplicas, []byte(to.Name), to.TopicID, b.Messages)
 	}
-	s.showOnStatusPage(to.Partition, b.Rule != nil)
+	s.showOnStatusPage(to.Partition, b.HasRule)
 	if p.Acks0 || !s.client.Disconnected.Load() {
 		s.cfg.Stats.Clients.Failed(s.client.Name(), b.Response.ErrorCode)
 	}

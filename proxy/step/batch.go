@@ -3,7 +3,6 @@ package step
 import (
 	"github.com/oncegate/oncegate/dedup/stamp"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
-	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
 	"github.com/oncegate/oncegate/proxy/track/windows"
 )
@@ -26,11 +25,8 @@ type Batch struct {
 	WrittenAt        int64 // for Stamped: the offset of the first record that the writer has stored, or −1
 	Response         wire.PartitionResponse
 	Tracked          windows.Batch // set if the client has sent it with a sequence number
-	// Rule is set if the batch goes to the writer's filter. WasStamped says that its producer's last batch did, too.
-	Rule       *idtable.Rule
-	WasStamped bool
-	// NoIDs is the rule of its topic, if that is enforced and has found no id in the batch.
-	NoIDs *idtable.Rule
+	HasRule          bool          // it goes to the writer's filter, since its topic has an enforced rule
+	LacksIDs         bool          // such a rule has found no id in it
 }
 
 // ReplaceResponse replaces the broker's response for b with one that has this code.
@@ -74,7 +70,7 @@ const RaisedTimeout = 30_000
 // Stamp is what is known of a batch that goes to the writer.
 type Stamp struct {
 	receipts.Batch
-	IDs      *idtable.Batch    // its ids, if it has a Rule
+	IDs      any               // what the filter has read of it, if it has a rule. Only the filter knows the type, and so no other step depends on it
 	Location receipts.Location // set once the writer has stamped the batch
 	InSlot   bool              // it has gone into a slot in which ids are pending
 

@@ -11,12 +11,10 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup"
-	"github.com/oncegate/oncegate/internal/ids/originals"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/counts"
-	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/proxy/conn/endpoint"
 	"github.com/oncegate/oncegate/proxy/report/notices"
 	"github.com/oncegate/oncegate/proxy/report/roster"
@@ -43,9 +41,7 @@ type Common struct {
 	Clients  Clients
 	Draining atomic.Bool // the proxy is being shut down
 
-	EndRefusal  kafkalog.EndRefusal // for the readers over clients' connections
-	Originals   originals.Finder
-	DeadLetters *deadletter.Writer
+	EndRefusal kafkalog.EndRefusal // for the readers over clients' connections
 
 	// Patience keeps a busy machine from making a batch overdue, in nanoseconds. Only tests set it.
 	Patience atomic.Int64

@@ -128,7 +128,7 @@ func (p *Request) HasClientSequences() bool {
 // HasIDs reports whether a batch of p needs a slot for its ids.
 func (p *Request) HasIDs() bool {
 	for i := range p.Batches {
-		if b := &p.Batches[i]; b.Disposition == Stamped && b.Rule != nil && b.NoIDs == nil {
+		if b := &p.Batches[i]; b.Disposition == Stamped && b.HasRule && !b.LacksIDs {
 			return true
 		}
 	}

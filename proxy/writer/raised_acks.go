@@ -26,7 +26,7 @@ func (s *Set) noticeSlowReplica(w *Writer, code int16, now int64) {
 	if !oldest.AcksRaised || oldest.Request == nil || oldest.usesAcks0() {
 		return
 	}
-	hasRule := w.job != nil || oldest.Request.Batches[oldest.Index].Rule != nil // it needs acks=all, whatever RAISE_ACKS says
+	hasRule := w.job != nil || oldest.Request.Batches[oldest.Index].HasRule // it needs acks=all, whatever RAISE_ACKS says
 	if hasRule || len(s.cfg.Cluster.Brokers()) < 2 {
 		return
 	}

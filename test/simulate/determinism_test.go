@@ -3,6 +3,7 @@ package simulate
 import (
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -84,10 +85,10 @@ func TestDigests(t *testing.T) {
 		t.Fatal("use either -write-digests or -compare-digests")
 	case *writeFlag != "":
 		var file []byte
-		for place := range idPlaces {
+		for _, kind := range slices.Sorted(maps.Keys(kinds)) {
 			for i := range uint64(seeds()) {
-				p := place.plan(*firstFlag + i)
-				file = fmt.Appendf(file, digestLine, placeNames[place], p.seed, steadyDigest(t, p))
+				p := kinds[kind](*firstFlag + i)
+				file = fmt.Appendf(file, digestLine, kind, p.seed, steadyDigest(t, p))
 			}
 		}
 		if err := os.WriteFile(*writeFlag, file, 0o644); err != nil {
@@ -111,11 +112,10 @@ func compareDigests(t *testing.T, name string) {
 		var kind string
 		var seed, digest uint64
 		_, err := fmt.Sscanf(line, digestLine, &kind, &seed, &digest)
-		place := idPlace(slices.Index(placeNames[:], kind))
-		if err != nil || place < 0 {
+		if err != nil || kinds[kind] == nil {
 			t.Fatalf("%s:%d: %q is no line of -write-digests", name, lines, line)
 		}
-		p, same := place.plan(seed), false
+		p, same := kinds[kind](seed), false
 		for try := 0; try < tries && !same; try++ {
 			same = simulate(t, p, options{loud: true}).digest == digest
 		}

@@ -19,7 +19,7 @@ type pacer struct {
 // namesLeader reports whether the writer has failed a batch under a rule with an error that names the next leader. The
 // session's mu is held.
 func namesLeader(b *step.Batch) bool {
-	return b.Rule != nil && b.IsDone && b.Response.NamesLeader()
+	return b.HasRule && b.IsDone && b.Response.NamesLeader()
 }
 
 // noteErrors tells the pacer of the errors in the response that is buffered next; mu and the session's mu are held.

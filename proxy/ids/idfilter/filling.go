@@ -5,6 +5,7 @@ import (
 
 	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/ids/hold"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 )
 
 // While the store may lack ids that are being read from their topic, a job waits before its lookup. If these ids were never known,
@@ -17,7 +18,7 @@ func (j *job) mayWait() bool {
 	if j.usesAcks0() {
 		limit = acks0Timeout
 	}
-	return j.waitsSince.IsZero() || time.Since(j.waitsSince) < limit
+	return j.waits.since.IsZero() || time.Since(j.waits.since) < limit
 }
 
 // prefersError reports whether the job would rather fail than be checked against a part of the ids. With acks=0, an error is a loss.
@@ -28,19 +29,20 @@ func (j *job) heeds(wait refill.Wait) bool {
 	return wait.Briefly && j.mayWait() || wait.ForLost && j.prefersError()
 }
 
-func (j *job) mustWait() bool {
-	return j.batch.Rule != withoutIDs && j.heeds(j.cfg.IDs.WaitOf(j.batch))
+// mustAwaitIDs reports whether awaitIDs would wait.
+func (j *job) mustAwaitIDs() bool {
+	return j.batch.Rule != idtable.WithoutIDs && j.heeds(j.cfg.IDs.WaitOf(j.batch))
 }
 
 // awaitIDs returns when the job may look its ids up.
 func (j *job) awaitIDs() error {
 	isStalled := false
-	for pause := firstPoll; j.batch.Rule != withoutIDs; pause = min(2*pause, longestPoll) {
+	for pause := firstPoll; j.batch.Rule != idtable.WithoutIDs; pause = min(2*pause, longestPoll) {
 		wait := j.cfg.IDs.WaitOf(j.batch)
 		if !j.heeds(wait) {
 			break
 		}
-		if j.prefersError() && hold.EndsFillingWait(j.held(), j.cfg.IDs.StoreOutage(), wait.ForLost) {
+		if j.prefersError() && hold.EndsFillingWait(j.held(), j.cfg.IDs.Lookups.Outage(), wait.ForLost) {
 			j.keepBacklogBehind()
 			return errLateForIDs
 		}
@@ -56,22 +58,23 @@ func (j *job) awaitIDs() error {
 	return nil
 }
 
+// beginWait records that the job waits for its topic's ids. The first time starts the clock for mayWait.
 func (j *job) beginWait() {
 	j.noteWaitForKafka()
-	if j.waitsSince.IsZero() {
-		j.waitsSince = time.Now()
+	if j.waits.since.IsZero() {
+		j.waits.since = time.Now()
 		j.w.LeaveRound()
 	}
 }
 
 // dropStaleLookup undoes a lookup whose answers may lack ids.
 func (j *job) dropStaleLookup() {
-	if j.batch.Rule == withoutIDs {
+	if j.batch.Rule == idtable.WithoutIDs {
 		return
 	}
 	if wait, isStale := j.cfg.IDs.WaitAfterLookup(j.batch); j.heeds(wait) || isStale && (j.mayWait() || j.prefersError()) {
 		j.beginWait()
-		j.store.Release(j.client.Ctx, j.batch)
-		j.batch.LookedUp = false
+		defer j.client.BeginStoreWait()()
+		j.cfg.IDs.Lookups.Undo(j.client.Ctx, j.batch)
 	}
 }

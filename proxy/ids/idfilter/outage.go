@@ -17,10 +17,10 @@ func (j *job) outlastOutage(failure error) error {
 	if !errors.Is(failure, idtable.ErrStoreDown) {
 		return failure
 	}
-	j.storeFailures++
+	j.waits.storeFailures++
 	isFull := errors.Is(failure, idtable.ErrMemoryFull)
 	if isFull {
-		j.report.noticeRule(j.batch.Topic, notice.IDsAreFull)
+		j.report.NoticeRule(j.batch.Topic, notice.IDsAreFull)
 	}
 	// With acks=0 or Forward, the user has chosen not to wait. A full memory may stay so for hours.
 	if isFull || j.usesAcks0() || j.cfg.IDs.Forward || !j.awaitReturn() {
@@ -30,13 +30,12 @@ func (j *job) outlastOutage(failure error) error {
 	// The store may have lost its claims, and other Oncegates may have stored the ids meanwhile. So they are looked up again.
 	// If the lookup itself has failed, the store has withdrawn it, and reserveSlot takes a new slot.
 	if j.batch.LookedUp {
-		j.store.Release(j.client.Ctx, j.batch)
-		if j.hasReplays {
-			j.store.NextTurn(j.batch, true)
+		j.cfg.IDs.Lookups.Undo(j.client.Ctx, j.batch)
+		if j.hasChosenReplays { // so it has had a turn
+			j.cfg.IDs.Lookups.NextTurn(j.batch, true)
 		}
-		j.batch.LookedUp = false
 	}
-	j.waitsSince = time.Time{} // the ids that the store has lost are read only from now on
+	j.waits.since = time.Time{} // the ids that the store has lost are read only from now on
 	return nil
 }
 
@@ -44,10 +43,10 @@ func (j *job) outlastOutage(failure error) error {
 func (j *job) awaitReturn() bool {
 	j.noteWaitForKafka()
 	j.w.LeaveRound()
-	defer j.awaitStore()()
+	defer j.client.BeginStoreWait()()
 	defer j.w.Stall()()
 	for pause := firstPoll; ; pause = min(2*pause, longestPoll) {
-		switch hold.AfterFailure(j.held(), j.cfg.IDs.StoreOutage()) {
+		switch hold.AfterFailure(j.held(), j.cfg.IDs.Lookups.Outage()) {
 		case hold.TryAgain:
 			return true
 		case hold.Fail:
@@ -62,7 +61,7 @@ func (j *job) awaitReturn() bool {
 
 // keepBacklogBehind is called before a job that has waited gets its error. No later batch of the client may overtake its retry.
 func (j *job) keepBacklogBehind() {
-	if hold.EndsConnection(j.held(), j.cfg.IDs.StoreOutage()) && j.w.Seal() {
+	if hold.EndsConnection(j.held(), j.cfg.IDs.Lookups.Outage()) && j.w.Seal() {
 		j.client.Conn.StopReading()
 	}
 }
@@ -72,7 +71,7 @@ func (j *job) held() hold.Batch {
 	return hold.Batch{
 		Age:            j.cfg.Clock.Now() - j.w.Parts[0].Request.Since,
 		Limit:          int64(j.cfg.GiveUp),
-		Failures:       j.storeFailures,
+		Failures:       j.waits.storeFailures,
 		IsIdempotent:   j.batch.Producer.ID >= 0,
 		HasLeft:        j.client.Disconnected.Load(),
 		IsShuttingDown: j.cfg.Draining.Load(),
@@ -92,4 +91,11 @@ func (s *Step) mustRefuseBehind() bool {
 	}
 	stats := s.cfg.IDs.Stats()
 	return stats.StoreDown || stats.MemoryFill >= 1
+}
+
+// noteAdmitted is called when the store has taken a lookup. That ends a refusal, unless the memory is full: it still admits repeats.
+func (s *Step) noteAdmitted() {
+	if s.wasRefused.Load() && s.cfg.IDs.Stats().MemoryFill < 1 {
+		s.wasRefused.Store(false)
+	}
 }

@@ -7,22 +7,23 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/identity"
 	"github.com/oncegate/oncegate/internal/ids/originals"
 	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 )
 
 // The core compares digests of bytes. This file lets originals.SecondLook correct it, in the three places where that matters: the
 // records that a verdict skips, those that the core would refuse, and those whose slot a rival may have filled.
 
 // lookAtSkipped corrects which of the records that the verdict skips are conflicts.
-func (j *job) lookAtSkipped() error {
-	batch, v := j.batch, &j.batch.Verdict
-	if len(v.Write) == len(batch.Records) || batch.Rule == withoutIDs || batch.Identity.HasContent() {
+func (t *jobTurn) lookAtSkipped() error {
+	batch, v := t.batch, &t.batch.Verdict
+	if batch.Rule == idtable.WithoutIDs || batch.Identity.HasContent() {
 		return nil
 	}
 	var pairs []originals.Pair
 	var written map[ids.ID]int
 	for r := range v.Repeats() {
-		// A finished record must not wait for a round trip (finished.go). Its first attempt has had its look.
-		isFinished := j.finished != nil && j.finished[r.Index] && !r.Conflicts
+		// A finished record must not wait for a round trip (see turn.Job.SetFinished). Its first attempt has had its look.
+		isFinished := t.progress.IsFinished(r.Index) && !r.Conflicts
 		if isFinished || batch.LacksID(r.Index) || batch.LikenessOf(r.Index) != originals.ByDigest {
 			continue
 		}
@@ -37,7 +38,7 @@ func (j *job) lookAtSkipped() error {
 		}
 		pairs = append(pairs, p)
 	}
-	if err := j.lookAgain(pairs, j.cfg.IDs.Copies); err != nil {
+	if err := t.lookAgain(pairs, t.cfg.IDs.Copies); err != nil {
 		return err
 	}
 	for _, p := range pairs {
@@ -90,16 +91,16 @@ func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 
 // lookAtSlot compares the verdict's records with what their slot holds from an offset on. It reports whether that has another
 // kind of message for one of them.
-func (j *job) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
-	batch, v := j.batch, &j.batch.Verdict
+func (t *jobTurn) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
+	batch, v := t.batch, &t.batch.Verdict
 	var pairs []originals.Pair
 	for rank, i := range v.Write {
-		if r := &batch.Records[i]; hasLongSum(*r) {
-			at := r.At(v.Claim.Slot.Partition, endOf(offset, rank))
+		if r := &batch.Records[i]; r.HasLongSum() {
+			at := r.At(v.Claim.Slot.Partition, ids.OffsetAt(offset, rank))
 			pairs = append(pairs, originals.Pair{Index: i, Original: at, Earlier: originals.NotInBatch})
 		}
 	}
-	if err := j.lookAgain(pairs, nil); err != nil {
+	if err := t.lookAgain(pairs, nil); err != nil {
 		return false, err
 	}
 	// The next verdict may not find the original again: the rival may have ended the claim without knowing the offsets.
@@ -110,6 +111,7 @@ func (j *job) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
 	return len(pairs) > 0, nil
 }
 
+// lookAgain sets the Likeness of some pairs. It reads the originals for which that is needed. copies may be nil.
 func (j *job) lookAgain(pairs []originals.Pair, copies func(ids.ID) []ids.Place) error {
 	batch := j.batch
 	look := originals.SecondLook{ID: &batch.Identity, Batch: batch.Raw, Records: batch.Records, Copies: copies}

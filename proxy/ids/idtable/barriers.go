@@ -12,7 +12,7 @@ import (
 	"github.com/oncegate/oncegate/internal/store/redisstore"
 )
 
-// Each KeyStore keeps the barriers of package replay with its ids. Table.barriers has the newest changes of this process.
+// Each store keeps the barriers of package replay with its ids. Table.barriers has the newest changes of this process.
 
 // barrierName names a barrier in Table.barriers.
 type barrierName struct {
@@ -35,7 +35,7 @@ func (table *Table) changeBarriers(b *Batch, all []replay.Change) {
 		own, _ := table.barriers.Get(b.barrierName(c.RecordKey))
 		table.barriers.Put(b.barrierName(c.RecordKey), own.With(c))
 	}
-	table.store.saveBarriers(b, all)
+	table.lastValues.saveBarriers(b, all)
 }
 
 // AwaitOpenings waits until the store has the barriers that the batch has opened. It must be called before the client gets
@@ -82,7 +82,7 @@ func (m *memoryStore) findRestoredBarriers() {
 }
 
 // readBarriers has nothing to ask for.
-func (m *memoryStore) readBarriers(context.Context, []*Batch) error { return nil }
+func (m *memoryStore) readBarriers(context.Context, []*Batch, BeginWait) error { return nil }
 
 func (m *memoryStore) barrierOf(b *Batch, recordKey uint64) replay.Barrier {
 	if b.Compacted && m.table.filler.IsHalfRead(b.TopicID, b.Identity.Partition) { // a duplicate is better than a wrong last value
@@ -153,7 +153,7 @@ func (m *memoryStore) saveUnresolved(b *Batch, free []replay.ShortID) {
 func (s *sharedStore) saveUnresolved(*Batch, []replay.ShortID) {}
 
 // readBarriers reads the barriers of the record keys that have repeats.
-func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch) error {
+func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch, wait BeginWait) error {
 	var queries []redisstore.BarrierQuery
 	var askers []*Batch
 	ask := func(b *Batch, recordKey uint64) {
@@ -176,6 +176,7 @@ func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch) error {
 	if len(queries) == 0 {
 		return nil
 	}
+	defer wait()()
 	err := s.server.ReadBarriers(ctx, queries)
 	for i, b := range askers {
 		switch {

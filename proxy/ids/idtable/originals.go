@@ -44,27 +44,6 @@ func (b *Batch) NoteOriginals(missing, results []originals.Original) {
 	}
 }
 
-// HasOneContent is ids.Claim.HasOneContent for the batch's verdict, under the lock.
-func (table *Table) HasOneContent(b *Batch) bool {
-	table.mu.Lock()
-	defer table.mu.Unlock()
-	return b.Verdict.Claim.HasOneContent()
-}
-
-// HasOneOrder is ids.Claim.HasOneOrder for the batch's verdict, under the lock.
-func (table *Table) HasOneOrder(b *Batch) bool {
-	table.mu.Lock()
-	defer table.mu.Unlock()
-	return b.Verdict.Claim.HasOneOrder()
-}
-
-// HasOneBatch is ids.Claim.HasOneBatch for the batch's verdict, under the lock.
-func (table *Table) HasOneBatch(b *Batch) bool {
-	table.mu.Lock()
-	defer table.mu.Unlock()
-	return b.Verdict.Claim.HasOneBatch()
-}
-
 // IsClaimOver is ids.Claim.Over for the batch's verdict, under the lock.
 func (table *Table) IsClaimOver(b *Batch) bool {
 	table.mu.Lock()

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
 	"github.com/oncegate/oncegate/internal/kafka/records"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 var (
@@ -21,6 +23,51 @@ func (table *Table) Identity(rule *Rule, topic kafkaid.TopicID) records.Identity
 	id := rule.Identity(topic)
 	id.Registry = table.Registry
 	return id
+}
+
+// NewBatch returns a batch whose records are not read yet.
+func (table *Table) NewBatch(o Origin) *Batch {
+	b := &Batch{Origin: o}
+	b.Identity = table.Identity(o.Rule, o.TopicID)
+	b.Identity.Topic, b.Identity.Partition, b.Identity.Sequences = o.Topic, o.Producer.Partition, true
+	table.claims.identify(&b.Identity)
+	// Without a login of its own, Oncegate can write no letter and read no original. So the rule is one with conflict=reject,
+	// which needs neither.
+	if o.Rule.KeepsOnlyConflicts() && !o.Acks0 && o.HasOwnLogin {
+		b.Identity.Compare, b.Identity.Exact = o.Rule.Compare, true
+	}
+	return b
+}
+
+// Policy is what is known of a topic's cleanup.policy.
+type Policy struct {
+	IsCompacted bool
+	IsUnknown   bool // a broker has refused to tell
+}
+
+// SetContent keeps what Read has found in a batch.
+func (table *Table) SetContent(b *Batch, got *Reading, policy Policy) {
+	decoded := got.Batch
+	if b.Rule.By == records.ByKey {
+		b.ValueDigests = decoded.Values(b.Identity.Scope)
+	}
+	b.Records = got.Records
+	b.OldestTimestamp, b.NewestTimestamp = decoded.Times()
+	if b.Rule == WithoutIDs {
+		return
+	}
+	// A value without an id is an old record only where the last value counts, or may count. Elsewhere it is an event of its own,
+	// however often it comes.
+	lastValueCounts := policy.IsCompacted || b.Rule.Precaution == PrecautionOn
+	b.ValuesAreOld = lastValueCounts || policy.IsUnknown
+	b.Compacted = lastValueCounts && !b.Identity.OnCompacted // with that option, no record key has two values
+	b.readRecordKeys(table, &got.Identified, decoded)
+	b.RetryCounters, b.WithoutID = decoded.Counters(&b.Identity), got.Lacking
+}
+
+// SetUnreadable is SetContent for a batch that is too large or damaged. It is written whole, as if no record had an id.
+func (b *Batch) SetUnreadable(h *wire.BatchHeader) {
+	b.Records, b.IsUnreadable, b.OldestTimestamp = make([]ids.Record, h.RecordCount), true, h.BaseTimestamp
 }
 
 // Reading is a batch with its ids.

@@ -54,6 +54,9 @@ type Rule struct {
 	DeadLetter string
 }
 
+// WithoutIDs is the rule under which no record has an id. Only the retries of an idempotent producer are skipped.
+var WithoutIDs = &Rule{By: records.ByNothing}
+
 // The values of Rule.Precaution.
 const (
 	PrecautionOn  = "on"

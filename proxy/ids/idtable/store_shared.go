@@ -1,36 +1,30 @@
 package idtable
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/ids"
+	"github.com/oncegate/oncegate/dedup/turn/ending"
 	"github.com/oncegate/oncegate/internal/ids/hold"
 	"github.com/oncegate/oncegate/internal/kafka/kafkaid"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/recent"
 	"github.com/oncegate/oncegate/internal/store/redisstore"
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
 )
 
-// sharedStore is the KeyStore of several Oncegates. The ids are in a server that speaks the Redis protocol.
+// sharedStore is the store of several Oncegates. The ids are in a server that speaks the Redis protocol.
 type sharedStore struct {
 	table    *Table
 	server   *redisstore.Store
 	searches recent.Map[ids.Slot, int] // the number of failed searches; guarded by Table.mu
+	attempts attempts
 }
 
 // ErrStoreDown is a part of each error that comes from a shared store that is down or full.
 var ErrStoreDown = redisstore.ErrDown
-
-// StoreOutage returns the last outage of the shared store. Ids in memory have none.
-func (table *Table) StoreOutage() hold.Outage {
-	if table.Store == nil {
-		return hold.Outage{}
-	}
-	return redisstore.OutageOf(table.Store)
-}
 
 func (s *sharedStore) open() error {
 	s.searches.Min = maxRemembered / 2
@@ -39,12 +33,10 @@ func (s *sharedStore) open() error {
 	return nil
 }
 
-func (s *sharedStore) close() { s.server.Close() }
+func (s *sharedStore) shutDown() { s.server.Close() }
 
-func (s *sharedStore) IsShared() bool { return true }
-
-func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func()) (unchecked int, err error) {
-	beforeWait()
+func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, wait BeginWait) (unchecked int, err error) {
+	defer wait()()
 	now := time.Now().UnixMilli()
 	claims := make([]*redisstore.Batch, len(all))
 	for i, b := range all {
@@ -67,7 +59,7 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 		b.addStored(held)
 		if isDown {
 			unchecked += b.dropUnstoredIDs(held)
-			s.SaveUnchecked(b.TopicID)
+			s.saveUnchecked(b.TopicID)
 		}
 		b.takeUnresolved(held, now)
 		b.hasRepeats = slices.ContainsFunc(held, func(h ids.Held) bool { return h.Stored || h.At != 0 && h.Slot != b.NewSlot })
@@ -77,47 +69,61 @@ func (s *sharedStore) Prepare(ctx context.Context, all []*Batch, beforeWait func
 		b.Known, b.Claimed = ids.Shared(b.Records, held, b.NewSlot)
 		b.Claimed = b.Claimed || claims[i].Unsure
 		if b.Claimed {
-			b.UnusedSlots = append(b.UnusedSlots, b.NewSlot)
+			b.unusedSlots = append(b.unusedSlots, b.NewSlot)
 		}
 	}
 	return unchecked, nil
 }
 
-func (s *sharedStore) BeginTurn(b *Batch) { b.withoutDigest.note(b) }
+func (s *sharedStore) identify(id *records.Identity) { id.Shared = true }
+
+func (s *sharedStore) beginTurn(b *Batch) { b.withoutDigest.note(b) }
 
 func (s *sharedStore) NextTurn(b *Batch, isStale bool) {
 	s.table.mu.Lock()
 	s.table.repeatRaced(b)
 	s.table.mu.Unlock()
 	b.withoutDigest.reset(s.table, b)
-	b.LookedUp = !isStale && b.CanSkipLookup()
+	b.LookedUp = !isStale && b.canSkipLookup()
 }
 
-func (s *sharedStore) AddWriters(ctx context.Context, all []*Batch) (open []bool, err error) {
-	counts := make([]redisstore.WriterCount, len(all))
-	var changes []*redisstore.WriterCount
-	for n, b := range all {
-		slot := b.Verdict.Claim.Slot
-		isCounted := b.UseSlot(slot)
-		if isCounted {
-			continue
-		}
-		inOtherPartition := slot.Partition != b.NewSlot.Partition
-		join := func(w ids.Writers) ids.Writers { return w.Join(inOtherPartition) }
-		counts[n] = redisstore.WriterCount{Slot: slot, Window: s.table.WindowOf(b.Rule), Change: join}
-		changes = append(changes, &counts[n])
-	}
-	err = s.server.CountWriters(ctx, changes...)
-	for _, count := range counts {
-		open = append(open, count.Result != ids.Closed)
-	}
-	return open, err
+// Reconsider keeps the lookup if the batch is still refused, or needs no new claim.
+func (s *sharedStore) Reconsider(b *Batch) {
+	b.LookedUp = b.canSkipLookup() || b.Known.Refuses(b.Records) != nil
 }
 
-func (s *sharedStore) Refused(b *Batch) { s.leave(b, b.Verdict.Claim.Slot) }
+func (s *sharedStore) Undo(ctx context.Context, b *Batch) {
+	s.release(ctx, b)
+	b.LookedUp = false
+}
+
+func (s *sharedStore) Outage() hold.Outage { return redisstore.OutageOf(s.server) }
+
+func (s *sharedStore) AddWriter(ctx context.Context, b *Batch) (isOpen bool, err error) {
+	slot := b.Verdict.Claim.Slot
+	if isCounted := b.UseSlot(slot); isCounted {
+		return true, nil
+	}
+	inOtherPartition := slot.Partition != b.NewSlot.Partition
+	writers, err := s.changeWriters(ctx, b, slot, func(w ids.Writers) ids.Writers { return w.Join(inOtherPartition) })
+	return writers != ids.Closed, err
+}
+
+// Tell does nothing for ending.Withdraw. Table.GiveUp removes the batch from the writers of the slots that it has claimed.
+func (s *sharedStore) Tell(ctx context.Context, b *Batch, news ending.News) (isFree bool) {
+	switch c := b.Verdict.Claim; {
+	case news == ending.Release:
+		s.release(ctx, b)
+	case news == ending.Free && c.Slot == b.NewSlot: // an older slot may be filled by a release that does not count its writers
+		return s.free(context.Background(), b, c.Slot, c.At)
+	case news == ending.Free, news == ending.Leave:
+		s.leave(b, c.Slot)
+	}
+	return false
+}
 
 func (s *sharedStore) leaveUnused(b *Batch) {
-	for _, slot := range b.UnusedSlots {
+	for _, slot := range b.unusedSlots {
 		s.leave(b, slot)
 	}
 }
@@ -128,28 +134,19 @@ func (s *sharedStore) leave(b *Batch, slot ids.Slot) {
 	s.changeWriters(context.Background(), b, slot, ids.Writers.Leave)
 }
 
-func (s *sharedStore) CloseSlot(ctx context.Context, b *Batch) (closed bool, err error) {
+func (s *sharedStore) Close(ctx context.Context, b *Batch) (isClosed bool, err error) {
 	writers, err := s.changeWriters(ctx, b, b.Verdict.Claim.Slot, ids.Writers.Close)
 	return writers == ids.Closed, err
 }
 
-// Release leaves the ids pending if another batch has begun to write one of them, or if the server is down.
-func (s *sharedStore) Release(ctx context.Context, b *Batch) {
+// release frees the ids that the batch has claimed for its NewSlot, and will not write there. They stay pending if
+// another batch has begun to write one of them, or if the server is down.
+func (s *sharedStore) release(ctx context.Context, b *Batch) {
 	hasClaimed := b.UseSlot(b.NewSlot)
 	if !hasClaimed {
 		return
 	}
 	s.free(ctx, b, b.NewSlot, b.LookedUpAt)
-}
-
-// Free frees only the batch's own slot. A release that does not count its writers may have filled an older one.
-func (s *sharedStore) Free(b *Batch) bool {
-	c := b.Verdict.Claim
-	if c.Slot != b.NewSlot {
-		s.Refused(b)
-		return false
-	}
-	return s.free(context.Background(), b, c.Slot, c.At)
 }
 
 // free removes the batch from the writers of a slot that it has claimed at a time. If it was the only one, free closes the
@@ -195,18 +192,6 @@ func (s *sharedStore) IsExpired(b *Batch) bool {
 	return b.Rule.EndsOnTime() && time.Since(time.UnixMilli(b.Verdict.Claim.At)) > s.table.WindowOf(b.Rule)
 }
 
-func (s *sharedStore) stats() Stats {
-	server := s.server.Stats()
-	return Stats{
-		Stored:      server.Near,
-		Whole:       server.Whole,
-		StoreErrors: server.Errors,
-		StoreDown:   server.Down,
-		StoreLost:   server.Lost,
-		StoreFill:   server.Fill,
-	}
-}
-
 func (s *sharedStore) save(b *Batch, c *ids.Claim, fromResponse bool) {
 	window := s.table.WindowOf(b.Rule)
 	if !b.isUnresolved(c.Slot) {
@@ -216,26 +201,6 @@ func (s *sharedStore) save(b *Batch, c *ids.Claim, fromResponse bool) {
 		s.server.SettleStored(b.Known, old, window)
 	}
 }
-
-// beforeNewRules notes that the server has forgotten what is older than each window. A longer window does
-// not bring that back.
-func (s *sharedStore) beforeNewRules(now int64) {
-	for _, share := range s.table.enforced.Shares() {
-		share.AddedSince(max(share.Whole(), now-share.Window))
-	}
-}
-
-func (s *sharedStore) completeSince(now int64) int64 { return cmp.Or(s.server.Stats().Since, now) }
-
-// enforced names a batch's topic and rule for the server.
-func (s *sharedStore) enforced(b *Batch) redisstore.Enforced {
-	return redisstore.Enforced{Topic: b.TopicID, Identity: b.Rule.identityDigest(), Window: s.table.WindowOf(b.Rule)}
-}
-
-func (s *sharedStore) SaveUnchecked(topicID kafkaid.TopicID) { s.server.SaveUnchecked(topicID) }
-
-// Withdraw has nothing to do. Table.GiveUp removes the batch from the writers of the slots that it has claimed.
-func (s *sharedStore) Withdraw(*Batch) {}
 
 // registerTopic has nothing to do, since each claim carries its window.
 func (s *sharedStore) registerTopic(kafkaid.TopicID, *Batch) {}

@@ -1,7 +1,5 @@
-// Package idtable is the table around the core dedup/ids. It holds the rules, the lock, and the KeyStore
-// in which ids are kept. It knows no connection.
-//
-// A ids.ID is the digest of a message's id. It has nothing to do with Kafka's record key.
+// Package idtable is the table around the core dedup/ids. It holds the rules, the lock, and the store in which the ids are kept.
+// It knows no connection.
 package idtable
 
 import (
@@ -48,7 +46,17 @@ type Config struct {
 type Table struct {
 	Config
 
-	store        KeyStore
+	// The store's interfaces; see store.go.
+	Lookups    Lookups
+	Slots      Slots
+	Rivals     Rivals
+	claims     claims
+	lastValues lastValues
+	entries    entries
+	status     status
+	refills    refills
+	closeStore func()
+
 	rules        atomic.Pointer[Rules]
 	rulesChanged atomic.Bool
 	withOld      sync.Map        // has the id of each topic for which this process has met an old record; see package replay
@@ -98,12 +106,11 @@ func New(cfg Config) (*Table, error) {
 	table.earlier.topics = make(map[string]watchedTopic)
 	table.barriers.Min = minRecordKeys
 	table.rules.Store(newRules(cfg.Rules, cfg.Window))
+	var s store = &memoryStore{table: table}
 	if cfg.Store != nil {
-		table.store = &sharedStore{table: table, server: cfg.Store}
-	} else {
-		table.store = &memoryStore{table: table}
+		s = &sharedStore{table: table, server: cfg.Store}
 	}
-	if err := table.store.open(); err != nil {
+	if err := table.use(s); err != nil {
 		return nil, err
 	}
 	if cfg.Rebuild {
@@ -120,10 +127,7 @@ func (table *Table) makeTable(room int) {
 	table.share(table.enforced, false, table.startedAt)
 }
 
-// Claims returns the store in which k keeps its ids.
-func (table *Table) Claims() KeyStore { return table.store }
-
-// Close closes the registry and the store. k may be nil.
+// Close closes the registry and the store. table may be nil.
 func (table *Table) Close() {
 	if table == nil {
 		return
@@ -131,53 +135,8 @@ func (table *Table) Close() {
 	if table.Registry != nil {
 		table.Registry.Close()
 	}
-	table.store.close()
+	table.closeStore()
 }
-
-// Stats says how many ids a proxy knows.
-type Stats struct {
-	Stored, Pending int
-	Dropped         uint64        // ids that were forgotten early, for lack of room
-	Whole           time.Duration // the real window: for how long no id was forgotten early; at most Config.Window
-	IsStarting      bool          // the shared store may know more than Whole, which this new process has not found out yet
-	Errors          uint64        // how often the journal of ids could not be written
-	Rules           uint32        // a checksum of the rules; 0 if there are none
-	Rebuilding      bool          // writes wait or fail, since ids are being read from their topics
-	StoreErrors     uint64        // how often the shared store could not be used
-	StoreDown       bool          // the shared store can't be used now
-	StoreLost       uint64        // ids that the shared store had lost, and got back
-	StoreFill       float64       // the share of maxmemory that the shared store's fullest master uses; 0 without maxmemory
-	MemoryFill      float64       // the same for the memory, without a shared store; 0 without Config.MostIDs
-}
-
-// Stats returns how many ids are known. It returns zeros if k is nil.
-func (table *Table) Stats() Stats {
-	if table == nil {
-		return Stats{}
-	}
-	stats := table.store.stats()
-	stats.Rules = table.Rules().sum
-	filled, listed := table.filler.States()
-	isWhole := table.Store != nil && listed != nil && len(filled) > 0
-	read := table.Window
-	for _, t := range filled {
-		stats.Rebuilding = stats.Rebuilding || t.Holds || t.AwaitsLost
-		isWhole = isWhole && t.IsWhole
-		if age := time.Since(time.UnixMilli(t.LacksUntil)); age.Milliseconds() < t.Window {
-			read = min(read, age)
-		}
-	}
-	if isWhole {
-		stats.Whole = max(stats.Whole, read)
-	}
-	isNew := time.Since(time.UnixMilli(table.startedAt)) < startsWithin
-	isUnsure := stats.Whole == 0 || table.Rebuild && !isWhole && stats.Whole < table.Window
-	stats.IsStarting = table.Store != nil && isNew && isUnsure
-	return stats
-}
-
-// startsWithin limits Stats.IsStarting, since a topic may never be read.
-const startsWithin = time.Minute
 
 // Sweep forgets ids that are older than their window, and producers that have been idle for too long.
 // at is the current time. now is the same time on the proxy's coarse clock. Both now and idle are in seconds.
@@ -188,7 +147,7 @@ func (table *Table) Sweep(at time.Time, now, idle uint32) {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	table.enforced.Sweep(at.UnixMilli())
-	table.followClock(at.UnixMilli())
+	table.refills.followClock(at.UnixMilli())
 	if room := table.enforced.Room(); room > table.room && table.OnGrowth != nil {
 		table.room = room
 		table.OnGrowth(int64(room) * ids.LongSumIDBytes)

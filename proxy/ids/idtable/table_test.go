@@ -45,7 +45,7 @@ func TestSubmitIfNoneStored(t *testing.T) {
 	defer table.Close()
 	first := &Batch{Rule: &Rule{}, Records: []ids.Record{{ID: ids.ID{1}}}}
 	second := &Batch{Rule: &Rule{}, Records: []ids.Record{{ID: ids.ID{2}}, {ID: ids.ID{1}}}}
-	table.store.Prepare(t.Context(), []*Batch{first, second}, nil)
+	table.Lookups.LookUp(t.Context(), []*Batch{first, second}, nil)
 	if !table.SubmitIfNoneStored(first, nil) || table.Stats().Pending != 1 {
 		t.Fatalf("a new key is not claimed: %+v", first.Verdict)
 	}

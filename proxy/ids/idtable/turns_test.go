@@ -26,10 +26,10 @@ func TestTombstoneFollowsTheValueThatItHasOvertaken(t *testing.T) {
 	b.replay = replay.NewMemory(10, 0).FindRepeats(replay.Batch{Records: b.recordsOf(rows)})
 
 	store := &sharedStore{table: &Table{}}
-	store.table.store = withoutServer{store}
+	store.table.lastValues = withoutServer{store}
 	var log []uint64
 	for !b.Verdict.Last {
-		store.BeginTurn(b)
+		store.beginTurn(b)
 		b.Verdict = b.Known.Submit(b.Records, b.NewSlot)
 		if b.Verdict.Claim == nil {
 			break

@@ -2,7 +2,6 @@ package passthrough
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/dedup/ids"
@@ -11,7 +10,6 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/report/notices"
-	"github.com/oncegate/oncegate/proxy/step"
 )
 
 // The resolver can't find out what a slot holds if another broker leads its partition, or if the user may not read
@@ -42,7 +40,7 @@ const claimTimeout = time.Second
 // Run closes the slot of a batch's verdict, waits for it, abandons it, or lets the next turn fence it. The batch must not
 // have written into the slot. Afterwards the batch needs a new verdict.
 func (f *Fallback) Run(ctx context.Context, l *Login, batch *idtable.Batch, why resolver.Why) error {
-	closed, err := l.close(ctx, batch)
+	closed, err := l.table.CloseIfEmpty(ctx, batch)
 	if closed || err != nil {
 		return err
 	}
@@ -64,15 +62,6 @@ func (f *Fallback) MustFence(batch *idtable.Batch) bool {
 	return !batch.Verdict.Sure && batch.Verdict.Claim.Slot == f.toFence
 }
 
-// CloseUnused closes the slot of a batch's verdict if the batch has claimed that slot, and has freed other ids
-// since. The slot's records come after those with the freed ids, so they must not be stored first.
-func (l *Login) CloseUnused(ctx context.Context, batch *idtable.Batch) (closed bool, err error) {
-	if !batch.SlotUnreadable || !slices.Contains(batch.UnusedSlots, batch.Verdict.Claim.Slot) {
-		return false, nil
-	}
-	return l.close(ctx, batch)
-}
-
 // wait pauses if a claim is recent, and reports whether it did. The first pause does not depend on the claim's time,
 // which may come from another machine's clock.
 func (f *Fallback) wait(ctx context.Context, claimed time.Time) bool {
@@ -90,25 +79,9 @@ func (f *Fallback) wait(ctx context.Context, claimed time.Time) bool {
 	return f.pauses.Wait(ctx, until)
 }
 
-// close closes the verdict's slot and frees its ids, if the shared store knows of no writer there.
-func (l *Login) close(ctx context.Context, batch *idtable.Batch) (closed bool, err error) {
-	ownsSlot := batch.UseSlot(batch.Verdict.Claim.Slot)
-	if ownsSlot {
-		l.store.Refused(batch)
-	}
-	closed, err = l.store.CloseSlot(ctx, batch)
-	if closed && err == nil {
-		l.table.SettleByFingerprints(batch, nil, step.UnknownOffset)
-		batch.SlotUnreadable = true
-	}
-	return closed, err
-}
-
 // Abandon lets the records of a batch's verdict be stored again, and gives a notice that says why.
 func (f *Fallback) Abandon(l *Login, batch *idtable.Batch, why resolver.Why) {
-	batch.SlotUnreadable = true
-	n := l.store.Abandon(batch)
-	l.table.SaveUnresolved(batch, batch.Raw)
+	n := l.table.Abandon(batch)
 	if n > 0 {
 		l.client.Common.Stats.IDsUnchecked.Add(uint64(n))
 		kind := notice.SlotUnknown

@@ -3,9 +3,6 @@ package passthrough
 import (
 	"io"
 	"testing"
-	"time"
-
-	"github.com/oncegate/oncegate/proxy/ids/idtable"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -71,12 +68,9 @@ func TestClientGetsTheBrokersErrorCode(t *testing.T) {
 
 // The same holds if Oncegate's own user lacks that right.
 func TestJoiningNeedsReadForOncegatesUser(t *testing.T) {
-	table, err := idtable.New(idtable.Config{Rules: []idtable.Rule{}, Window: time.Hour, Bytes: 1 << 20})
-	Expect(t, "error", err, nil)
 	for rights, want := range map[int32]bool{readWrite: true, writeOnly: false} {
 		l := logIn(t, rights, Sequenced(7, 0, "a"))
 		l.client.SASLPassthrough.Store(false)
-		l.store = table.Claims()
 		joins, err := l.CheckJoin(&l.view.Partitions[0], func() bool { return true })
 		Expect(t, "error", err, nil)
 		Expect(t, "joined", joins, want)

@@ -17,7 +17,7 @@ import (
 // and it can't see what the followers lack. Redpanda's leader steps down when an idempotent write times out (its rm_stm.cc), so
 // a short timeout would cause an election for everybody.
 func (s *Step) MayLower(p *step.Request, i int) bool {
-	return s.cfg.LowerAcks && p.HasAcks1 && p.Batches[i].Rule == nil && !s.cfg.Dialer.Emulates() && !s.set.IsRedpanda()
+	return s.cfg.LowerAcks && p.HasAcks1 && !p.Batches[i].HasRule && !s.cfg.Dialer.Emulates() && !s.set.IsRedpanda()
 }
 
 // allowLowering lets a part wait only briefly for the followers.

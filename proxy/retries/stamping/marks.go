@@ -44,7 +44,7 @@ func (s *Step) chooseMarks(p *step.Request) (hasWaited bool, err error) {
 		if !isCompacted && open == nil {
 			continue
 		}
-		mayMark := b.Rule == nil && s.canSearch(part)
+		mayMark := !b.HasRule && s.canSearch(part)
 		for mayMark && open != nil && time.Since(open.Since) < policyWait {
 			if err := s.conn.Wait(open.Done, time.After(policyWait-time.Since(open.Since))); s.client.Ctx.Err() != nil {
 				return true, err

@@ -86,7 +86,7 @@ func (s *Step) Settle(part *writer.Part) {
 	if part.Origin != core.Filtered {
 		s.watchAcknowledged(part)
 	}
-	if b.Rule != nil {
+	if b.HasRule {
 		s.noteLeft(part)
 	}
 	if part.Skipped < part.Header().RecordCount {

@@ -112,7 +112,7 @@ func (s *Step) canStamp(part *wire.ProducePartition) bool {
 func (s *Step) wants(p *step.Request, i int) bool {
 	b := &p.Batches[i]
 	isPassed := b.IsExcepted && !b.NeedsMark
-	return b.Disposition == step.Untracked && (b.Rule != nil || !isPassed && (!p.Acks0 || s.cfg.RaiseAcks0) && s.WouldStamp(&s.view.Partitions[i]))
+	return b.Disposition == step.Untracked && (b.HasRule || !isPassed && (!p.Acks0 || s.cfg.RaiseAcks0) && s.WouldStamp(&s.view.Partitions[i]))
 }
 
 // isForWriter reports whether batch i is undecided, and findPlaces has found that it goes to the writer.
@@ -210,7 +210,7 @@ func (s *Step) Take(p *step.Request) error {
 		if !isForWriter(p, i) {
 			continue
 		}
-		if b := &p.Batches[i]; b.Rule == nil || b.NoIDs != nil {
+		if b := &p.Batches[i]; !b.HasRule || b.LacksIDs {
 			s.noticeRetries(&p.Stamps[i], i)
 		}
 		p.Batches[i].Disposition = step.Stamped
@@ -240,7 +240,7 @@ func (s *Step) openWriters(p *step.Request) error {
 			w := s.set.Find(topics.Partition{Topic: p.Stamps[i].Place.Topic, Index: p.Batches[i].Partition})
 			// Slots have other producer ids. Among batches with ids, one without is mostly joined to them.
 			b := &p.Batches[i]
-			needsID := (b.Rule == nil || b.NoIDs != nil && !s.set.HasSlots()) && s.set.NeedsProducer(w)
+			needsID := (!b.HasRule || b.LacksIDs && !s.set.HasSlots()) && s.set.NeedsProducer(w)
 			if needsID && failure == nil {
 				failure = s.set.EnsureProducer(s.ask.Confirmed(), s.ask.Lease)
 			}
@@ -274,7 +274,7 @@ func (s *Step) open(w *writer.Writer, p *step.Request, i int) *writer.Writer {
 
 // leaveUnstamped leaves batch i to the later steps.
 func (s *Step) leaveUnstamped(p *step.Request, i int) {
-	p.Stamps[i], p.Batches[i].Rule = step.Stamp{}, nil
+	p.Stamps[i], p.Batches[i].HasRule = step.Stamp{}, false
 	s.ReplaceValues(i)
 }
 
@@ -342,7 +342,7 @@ func (s *Step) write(p *step.Request) {
 		if p.Batches[i].Disposition != step.Stamped {
 			continue
 		}
-		if p.Batches[i].Rule != nil {
+		if p.Batches[i].HasRule {
 			s.set.Gather()
 		}
 		if p.Acks0 && !s.set.IsWanted() {
@@ -366,7 +366,7 @@ func (s *Step) partFor(p *step.Request, i int) writer.Part {
 	if p.AcksRaised && s.MayLower(p, i) {
 		allowLowering(&part)
 	}
-	if b := &p.Batches[i]; b.Rule != nil {
+	if b := &p.Batches[i]; b.HasRule {
 		part.Origin = core.Filtered
 	} else {
 		part.NeedsMark = b.NeedsMark && !s.cfg.Dialer.Emulates()

@@ -58,7 +58,7 @@ func TestIDsWithOldTimestampsAreReadBack(t *testing.T) {
 	})
 }
 
-// A message without an id gets no date, and nor does one that is put back.
+// A message without an id gets no date, and nor does one that goes past Oncegate.
 func TestAnUndatedBatchHidesNoDatedOne(t *testing.T) {
 	t.Parallel()
 	before := NewRig(t, ByHeader, filling)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/test/kit/audited"
 )
 
@@ -367,4 +368,26 @@ func TestAFreshConflictWithAnOldTimestampIsPutBack(t *testing.T) {
 	clitest.Produce(t, direct, "left-out", letter)
 	clitest.Expect(t, clitest.RestorePayments+"--letter 0/0", 0)
 	clitest.ExpectRecords(t, broker, "payments", 2)
+}
+
+// Without a date, a new pod would not read the id of an event that is put back, and would say so.
+func TestAMessageThatIsPutBackHasADate(t *testing.T) {
+	t.Parallel()
+	k, broker, direct := clitest.WithoutGate(t, 1)
+	clitest.Produce(t, direct, "payments", clitest.Payment("a", "1", 5, 0))
+	clitest.Produce(t, direct, "left-out", clitest.LetterOf(clitest.Payment("a", "1", 6, 1), 0, true))
+	var isDated atomic.Bool
+	k.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		if b, err := records.Open(req.(*kmsg.ProduceRequest).Topics[0].Partitions[0].Records); err == nil {
+			at, hasDate := b.Date()
+			isDated.CompareAndSwap(false, hasDate && time.Since(time.UnixMilli(at)) < time.Minute)
+			b.Release()
+		}
+		return nil, nil, false
+	})
+	clitest.Expect(t, clitest.RestoreLetter+"0/0", 0, "put back into payments: 1\n")
+	clitest.ExpectRecords(t, broker, "payments", 2)
+	if !isDated.Load() {
+		t.Error("no batch has a date")
+	}
 }

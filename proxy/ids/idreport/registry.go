@@ -1,4 +1,4 @@
-package idfilter
+package idreport
 
 import (
 	"context"
@@ -21,9 +21,9 @@ type registryFailures struct {
 	pausedUntil atomic.Int64 // before this time of Clock.Now, readObservedIDs does not wait for the registry
 }
 
-// noticeNoSchema gives a notice that the ids of a batch can't be read because its schema is not available.
-func (rep *reporter) noticeNoSchema(topic string, err error) {
-	rep.noticeRule(topic, notice.RuleNeedsRegistry)
+// NoticeNoSchema gives a notice that the ids of a batch can't be read because its schema is not available.
+func (rep *Reporter) NoticeNoSchema(topic string, err error) {
+	rep.NoticeRule(topic, notice.RuleNeedsRegistry)
 	isFirst := rep.cfg.registry.logged.ForName(topic)
 	if isFirst {
 		notice.NoSchema.Log(rep.client.Log(), zap.String("topic", topic), zap.Error(err))
@@ -39,7 +39,7 @@ const (
 
 // readObservedIDs returns the ids of a stored batch whose rule only observes. If the registry does not answer, it
 // counts the records as unchecked, and ok is false.
-func (rep *reporter) readObservedIDs(part *wire.ProducePartition, decoded *records.Batch, id *records.Identity) (got records.Identified, ok bool) {
+func (rep *Reporter) readObservedIDs(part *wire.ProducePartition, decoded *records.Batch, id *records.Identity) (got records.Identified, ok bool) {
 	got, err := decoded.ReadIDs(idtable.NoWait, id)
 	if errors.Is(err, context.Canceled) && rep.cfg.Clock.Now() >= rep.cfg.registry.pausedUntil.Load() {
 		ctx, cancel := context.WithTimeout(rep.client.Ctx, observeTimeout)
@@ -51,7 +51,7 @@ func (rep *reporter) readObservedIDs(part *wire.ProducePartition, decoded *recor
 	}
 	if err != nil {
 		rep.cfg.Stats.IDsUnchecked.Add(uint64(part.Batch.RecordCount))
-		rep.noticeNoSchema(rep.topicOf(part), err)
+		rep.NoticeNoSchema(rep.TopicOf(part), err)
 	}
 	return got, err == nil
 }

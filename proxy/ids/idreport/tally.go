@@ -1,4 +1,4 @@
-package idfilter
+package idreport
 
 import (
 	"hash/maphash"
@@ -48,8 +48,8 @@ func (t *tally) repeat(r ids.Repeat) {
 }
 
 // add adds a tally to the counts of its rule, and adds its last repeats to the list on the status page.
-func (rep *reporter) add(t *tally) {
-	if t.rule == withoutIDs {
+func (rep *Reporter) add(t *tally) {
+	if t.rule == idtable.WithoutIDs {
 		return
 	}
 	counts := rep.cfg.Stats.Rules.Of(t.rule.Name())
@@ -67,8 +67,8 @@ func (rep *reporter) add(t *tally) {
 	}
 }
 
-// topicOf returns the name of a batch's topic. It allocates nothing if the topic is known.
-func (rep *reporter) topicOf(part *wire.ProducePartition) string {
+// TopicOf returns the name of a batch's topic. It allocates nothing if the topic is known.
+func (rep *Reporter) TopicOf(part *wire.ProducePartition) string {
 	if name := rep.client.Topics.NameOf(rep.client.Topics.Known(part.Topic, part.TopicID)); name != "" {
 		return name
 	}
@@ -80,13 +80,13 @@ var countSeed = maphash.MakeSeed()
 // noteCountedIn records that n records in a slot are counted, and returns how many of them were not counted before.
 // A broker acknowledges every copy in a slot, so the last slots are remembered. Two Oncegates that write one message at the
 // same time may both count it as stored.
-func (rep *reporter) noteCountedIn(slot ids.Slot, n int) int {
+func (rep *Reporter) noteCountedIn(slot ids.Slot, n int) int {
 	slot.From = 0
 	return rep.cfg.Stats.Counted.Add(maphash.Comparable(countSeed, slot), n)
 }
 
 // noteCountedAt records that the batch at an offset is counted, and reports whether it was not counted before.
-func (rep *reporter) noteCountedAt(topic string, part *wire.ProducePartition, offset int64) (isNew bool) {
+func (rep *Reporter) noteCountedAt(topic string, part *wire.ProducePartition, offset int64) (isNew bool) {
 	if offset < 0 {
 		return true
 	}
@@ -100,28 +100,32 @@ func (rep *reporter) noteCountedAt(topic string, part *wire.ProducePartition, of
 	return rep.cfg.Stats.Counted.Add(maphash.Comparable(countSeed, at), 1) > 0
 }
 
-// countTurn counts the records that fillSlot has written, if their slot holds them. The batch's next verdict will
-// see them as repeats. foundFull says that the slot was full before.
-func (rep *reporter) countTurn(batch *idtable.Batch, foundFull bool) {
+// Counted says of each record of a batch whether an earlier turn has counted it as stored. It is nil if none has.
+type Counted []bool
+
+// CountTurn counts the records that a turn has written, if their slot holds them, and adds them to counted. The batch's next
+// verdict will see them as repeats. foundFull says that the slot was full before.
+func (rep *Reporter) CountTurn(batch *idtable.Batch, counted Counted, foundFull bool) Counted {
 	stored := rep.cfg.IDs.StoredRecords(batch)
 	inSlot := slices.DeleteFunc(slices.Clone(batch.Verdict.Write), func(i int) bool {
 		return stored == nil || !stored[i] || rep.cfg.IDs.RepeatOf(batch, i).Conflicts
 	})
-	if batch.Counted == nil {
-		batch.Counted = make([]bool, len(batch.Records))
+	if counted == nil {
+		counted = make([]bool, len(batch.Records))
 	}
 	t := tally{rule: batch.Rule, topic: batch.Topic}
 	uncounted := rep.noteCountedIn(batch.Verdict.Claim.Slot, len(inSlot))
 	for _, i := range inSlot[:uncounted] {
-		batch.Counted[i] = true
+		counted[i] = true
 		t.stored(i, batch.WithoutID)
 	}
 	rep.countRefilled(batch, t.Stored, foundFull)
 	rep.add(&t)
+	return counted
 }
 
-// countAcknowledged counts the records of a batch whose client gets an acknowledgement.
-func (rep *reporter) countAcknowledged(batch *idtable.Batch) {
+// CountAcknowledged counts the records of a batch whose client gets an acknowledgement.
+func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 	table, v := rep.cfg.IDs, &batch.Verdict
 	t := tally{rule: batch.Rule, topic: batch.Topic}
 	if v.Claim != nil {
@@ -139,7 +143,7 @@ func (rep *reporter) countAcknowledged(batch *idtable.Batch) {
 	}
 	written := t.Tally // the counts of the records that were sent to the broker
 	for r := range v.Repeats() {
-		if batch.Counted != nil && batch.Counted[r.Index] {
+		if counted != nil && counted[r.Index] {
 			continue
 		}
 		if r.Original.Offset < 0 { // the original may be in this batch, whose offset is known now
@@ -151,17 +155,17 @@ func (rep *reporter) countAcknowledged(batch *idtable.Batch) {
 	rep.add(&t)
 }
 
-// countWithoutIDs counts a stored batch in which no record has an id. offset is −1 if it isn't known.
-func (rep *reporter) countWithoutIDs(part *wire.ProducePartition, rule *idtable.Rule, offset int64) {
-	topic := rep.topicOf(part)
+// CountWithoutIDs counts a stored batch in which no record has an id. offset is −1 if it isn't known.
+func (rep *Reporter) CountWithoutIDs(part *wire.ProducePartition, rule *idtable.Rule, offset int64) {
+	topic := rep.TopicOf(part)
 	isNew := rep.noteCountedAt(topic, part, offset)
 	if isNew {
 		rep.add(&tally{rule: rule, topic: topic, Tally: stats.Tally{NoID: uint64(max(0, part.Batch.RecordCount))}})
 	}
 }
 
-// countRejected counts the records because of which a batch got INVALID_RECORD.
-func (rep *reporter) countRejected(batch *idtable.Batch, conflicts, missing int) {
+// CountRejected counts the records because of which a batch got INVALID_RECORD.
+func (rep *Reporter) CountRejected(batch *idtable.Batch, conflicts, missing int) {
 	rep.cfg.Stats.IDsRejected.Add(uint64(conflicts + missing))
 	rep.add(&tally{
 		rule: batch.Rule, topic: batch.Topic,
@@ -171,7 +175,7 @@ func (rep *reporter) countRejected(batch *idtable.Batch, conflicts, missing int)
 
 // countRepeats counts the repeats in a batch that is acknowledged. If the same sequence numbers of an idempotent
 // producer were acknowledged before, Kafka alone would have skipped the records, too.
-func (rep *reporter) countRepeats(batch *idtable.Batch, repeats, conflicts uint64) {
+func (rep *Reporter) countRepeats(batch *idtable.Batch, repeats, conflicts uint64) {
 	retried := rep.noteSequences(batch)
 	retried = min(retried, repeats)
 	conflicts = min(conflicts, repeats-retried)
@@ -185,7 +189,7 @@ func (rep *reporter) countRepeats(batch *idtable.Batch, repeats, conflicts uint6
 // countRefilled counts the records that the turn has found in an older slot, or has written into it. They are
 // repeats if the slot was full before. But an idempotent producer may have sent them with the same sequence numbers,
 // so its records count as unsure.
-func (rep *reporter) countRefilled(batch *idtable.Batch, records uint64, foundFull bool) {
+func (rep *Reporter) countRefilled(batch *idtable.Batch, records uint64, foundFull bool) {
 	switch {
 	case batch.Verdict.Claim.Slot == batch.NewSlot:
 	case foundFull && batch.Producer.ID < 0:
@@ -195,9 +199,9 @@ func (rep *reporter) countRefilled(batch *idtable.Batch, records uint64, foundFu
 	}
 }
 
-// countWritten counts the records that the last turn has written. If the writer has sent them more than once, they
+// CountWritten counts the records that the last turn has written. If the writer has sent them more than once, they
 // are counted with its parts.
-func (rep *reporter) countWritten(batch *idtable.Batch, resent, foundFull bool) {
+func (rep *Reporter) CountWritten(batch *idtable.Batch, resent, foundFull bool) {
 	records := uint64(len(batch.Verdict.Write))
 	if !resent && batch.Verdict.Claim != batch.NewClaim {
 		rep.countRefilled(batch, records, foundFull)
@@ -206,7 +210,7 @@ func (rep *reporter) countWritten(batch *idtable.Batch, resent, foundFull bool) 
 
 // noteSequences remembers the client's sequence numbers of a batch. It returns how many of its records were
 // acknowledged with the same numbers before.
-func (rep *reporter) noteSequences(batch *idtable.Batch) (retried uint64) {
+func (rep *Reporter) noteSequences(batch *idtable.Batch) (retried uint64) {
 	if batch.Producer.ID < 0 {
 		return 0
 	}

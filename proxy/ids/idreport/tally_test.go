@@ -1,4 +1,4 @@
-package idfilter
+package idreport
 
 import (
 	"testing"
@@ -19,19 +19,21 @@ func TestCountingAllocatesNothing(t *testing.T) {
 	})
 	steptest.Expect(t, "error", err, nil)
 	t.Cleanup(table.Close)
-	c, s := w.Connect(), new(Step)
-	s.Init(&Config{Common: w.Common, IDs: table}, c.Client, &c.View, &c.Ask, nil, nil)
-	p := c.Read(steptest.Plain("1=a 2=b 1=other x"))
-	batch := s.newBatch(idtable.Origin{Topic: steptest.Topic, TopicID: steptest.TopicID, Rule: table.Rules().Of(steptest.Topic), Producer: ids.Producer{ID: -1}})
-	_, err = s.readBatch(p, 0, batch)
+	c := w.Connect()
+	rep := New(&Config{Common: w.Common, IDs: table}, c.Client)
+	c.Read(steptest.Plain("1=a 2=b 1=other x"))
+	batch := table.NewBatch(idtable.Origin{Topic: steptest.Topic, TopicID: steptest.TopicID, Rule: table.Rules().Of(steptest.Topic), Producer: ids.Producer{ID: -1}})
+	got, err := table.Read(t.Context(), c.View.RecordsOf(0), &batch.Identity, func() {})
 	steptest.Expect(t, "error", err, nil)
-	s.store.Prepare(t.Context(), []*idtable.Batch{batch}, nil)
+	table.SetContent(batch, &got, idtable.Policy{})
+	got.Batch.Release()
+	table.Lookups.LookUp(t.Context(), []*idtable.Batch{batch}, nil)
 	table.SubmitIfCompared(batch, nil)
 	table.SettleStored(batch, 40)
 	count := func() {
 		batch.Verdict.Claim.Slot.First++
-		s.report.noticeLacking(&c.View.Partitions[0], batch.Rule, batch.WithoutID)
-		s.report.countAcknowledged(batch)
+		rep.NoticeLacking(&c.View.Partitions[0], batch.Rule, batch.WithoutID)
+		rep.CountAcknowledged(batch, nil)
 	}
 	for range 20_000 { // until the warnings are given, and the tables have their size
 		count()

@@ -1,11 +1,10 @@
-package idfilter
+package idreport
 
 import (
 	"iter"
 	"slices"
 	"strings"
 
-	"github.com/oncegate/oncegate/dedup/compared"
 	"github.com/oncegate/oncegate/dedup/ids"
 	"github.com/oncegate/oncegate/internal/ids/fields"
 	"github.com/oncegate/oncegate/internal/ids/identity"
@@ -21,12 +20,12 @@ import (
 // This file looks for signs that a skipped message was meant. It decides nothing.
 
 // checkSkipped looks at the records of an acknowledged batch that were not written.
-func (rep *reporter) checkSkipped(batch *idtable.Batch, written []bool) {
+func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	var hasRepeats, hasUncompared bool
 	for r := range batch.Verdict.Repeats() {
 		if own := &batch.Records[r.Index]; !written[r.Index] && !r.Conflicts {
 			hasRepeats = true
-			hasUncompared = hasUncompared || isUncompared(own, r.Original)
+			hasUncompared = hasUncompared || own.IsUncompared(r.Original)
 		}
 	}
 	skipped := func(yield func(ids.Repeat) bool) {
@@ -58,8 +57,8 @@ func (rep *reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	}
 }
 
-// countDeleted counts the skipped records whose originals lie before the start of their logs, as far as that is known.
-func (rep *reporter) countDeleted(batch *idtable.Batch, written []bool) {
+// CountDeleted counts the skipped records whose originals lie before the start of their logs, as far as that is known.
+func (rep *Reporter) CountDeleted(batch *idtable.Batch, written []bool) {
 	var deleted int32
 	var start int64
 	at := topics.Partition{Topic: batch.Producer.Topic, Index: -1}
@@ -80,13 +79,8 @@ func (rep *reporter) countDeleted(batch *idtable.Batch, written []bool) {
 	}
 }
 
-// isUncompared reports whether a record's rule compares exactly, and its original has no digest of the same parts.
-func isUncompared(r *ids.Record, original ids.Place) bool {
-	return r.LongSum != ids.LongSum{} && compared.CoverageOf(r.Sum, r.LongSum) != compared.CoverageOf(original.Sum, original.LongSum)
-}
-
 // checkObserved is checkSkipped for a rule that only observes. raw and decoded are the same batch.
-func (rep *reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *records.Batch, id *records.Identity, repeats []ids.Repeat) {
+func (rep *Reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *records.Batch, id *records.Identity, repeats []ids.Repeat) {
 	for _, conflicts := range []bool{false, true} {
 		if slices.ContainsFunc(repeats, func(r ids.Repeat) bool { return r.Conflicts == conflicts }) {
 			rep.sample(of, raw, slices.Values(repeats), conflicts)
@@ -99,7 +93,7 @@ func (rep *reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *reco
 }
 
 // sample offers a batch's conflicts, or its other repeats, to the status page. That finds out how they differ.
-func (rep *reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[ids.Repeat], conflicts bool) {
+func (rep *Reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[ids.Repeat], conflicts bool) {
 	to := &rep.client.Counts().RepeatSamples
 	if conflicts {
 		to = &rep.client.Counts().ConflictSamples
@@ -118,7 +112,7 @@ func (rep *reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[ids
 }
 
 // noticeCounters gives a notice about the headers that look like retry counters, on records whose ids are stored already.
-func (rep *reporter) noticeCounters(batch *records.Batch, id *records.Identity, counters []records.Counter) {
+func (rep *Reporter) noticeCounters(batch *records.Batch, id *records.Identity, counters []records.Counter) {
 	var rec identity.Record
 	var last []identity.Header
 	for _, c := range counters {

@@ -1,4 +1,4 @@
-package idfilter
+package idreport
 
 import (
 	"strings"

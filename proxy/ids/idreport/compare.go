@@ -1,4 +1,4 @@
-package idfilter
+package idreport
 
 import (
 	"strings"
@@ -24,8 +24,8 @@ type comparedSoFar struct {
 	found   atomic.Uint32 // an identity.PartSet
 }
 
-// noticeUnseenParts gives a notice while none of a topic's records has had one of the compared parts. got was read with id.
-func (rep *reporter) noticeUnseenParts(id *records.Identity, got *records.Identified) {
+// NoticeUnseenParts gives a notice while none of a topic's records has had one of the compared parts. got was read with id.
+func (rep *Reporter) NoticeUnseenParts(id *records.Identity, got *records.Identified) {
 	if id.Compare == "" || id.Compare == identity.Content || got.Declared == 0 {
 		return
 	}

@@ -1,4 +1,4 @@
-package idfilter
+package idreport
 
 import (
 	"github.com/oncegate/oncegate/dedup/ids"
@@ -8,11 +8,10 @@ import (
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/report/notices"
-	"github.com/oncegate/oncegate/proxy/step"
 )
 
-// countSkipped counts the records of a batch that are not written, and gives the notices about them.
-func (rep *reporter) countSkipped(batch *idtable.Batch, written []bool) {
+// CountSkipped counts the records of a batch that are not written, and gives the notices about them.
+func (rep *Reporter) CountSkipped(batch *idtable.Batch, written []bool) {
 	n := 0
 	for _, isWritten := range written {
 		if !isWritten {
@@ -23,7 +22,7 @@ func (rep *reporter) countSkipped(batch *idtable.Batch, written []bool) {
 	if n > 0 {
 		rep.noticeUnknownPolicy(batch)
 	}
-	if n > 0 && batch.Rule != withoutIDs {
+	if n > 0 && batch.Rule != idtable.WithoutIDs {
 		rep.checkSkipped(batch, written)
 	}
 	conflicts := batch.Verdict.Changed
@@ -37,60 +36,19 @@ func (rep *reporter) countSkipped(batch *idtable.Batch, written []bool) {
 	}
 }
 
-// Observe counts the stored batches whose rule only observes. r is the broker's response to p, which may be read into sent.
-func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse, sent *step.View) {
-	table := s.cfg.IDs
-	if table == nil || p.Version < wire.MinProduce || !table.Rules().Observes() {
-		return
-	}
-	if err := sent.ReadOnce(p.Frame); err != nil {
-		return
-	}
-	for j := range r.Partitions {
-		resp := &r.Partitions[j]
-		i := sent.IndexOf(resp, j)
-		if i < 0 || resp.ErrorCode != wire.None || resp.BaseOffset < 0 {
-			continue
-		}
-		s.observe(&p.Batches[i], sent, i, resp.BaseOffset)
-	}
-}
-
-// ObserveWritten is Observe for the batches of p that the writer has stored without a slot. It also counts those in
-// which a rule has found no id. v is the view of p.
-func (s *Step) ObserveWritten(p *step.Request, v *step.View) {
-	if s.cfg.IDs == nil {
-		return
-	}
-	for i := range p.Batches {
-		if state := &p.Batches[i]; state.Disposition == step.Stamped && state.WrittenAt >= 0 {
-			s.observe(state, v, i, state.WrittenAt)
-		}
-	}
-}
-
-func (s *Step) observe(state *step.Batch, v *step.View, i int, offset int64) {
-	part := &v.Partitions[i]
-	if state.NoIDs != nil {
-		s.report.countWithoutIDs(part, state.NoIDs, offset)
-	} else if rule := s.rules.topicRule(part.Topic, part.TopicID); rule != nil && rule.Observe {
-		s.report.countObserved(part, v.RecordsOf(i), rule, offset)
-	}
-}
-
-// countObserved counts the records of a batch whose rule only observes. The batch is stored at offset.
-func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule *idtable.Rule, offset int64) {
+// CountObserved counts the records of a batch whose rule only observes. The batch is stored at offset.
+func (rep *Reporter) CountObserved(part *wire.ProducePartition, raw []byte, rule *idtable.Rule, offset int64) {
 	if part.Batch.Transactional() { // an enforced rule would not check this batch either
-		rep.skipRule(part, notice.ClientInTransaction)
+		rep.SkipRule(part, notice.ClientInTransaction)
 		return
 	}
 	decoded, err := records.Open(raw)
 	if err != nil {
-		rep.skipRule(part, notice.BatchUnreadable)
+		rep.SkipRule(part, notice.BatchUnreadable)
 		return
 	}
 	defer decoded.Release()
-	topic, topicID := rep.topicOf(part), rep.client.Topics.ID(part.Topic, part.TopicID)
+	topic, topicID := rep.TopicOf(part), rep.client.Topics.ID(part.Topic, part.TopicID)
 	identity := rep.cfg.IDs.Identity(rule, topicID)
 	identity.Topic = topic
 	got, ok := rep.readObservedIDs(part, decoded, &identity)
@@ -98,8 +56,8 @@ func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule
 		return
 	}
 	rep.cfg.Stats.WithoutID.Add(uint64(len(got.Lacking)))
-	rep.noticeLacking(part, rule, got.Lacking)
-	rep.noticeUnseenParts(&identity, &got)
+	rep.NoticeLacking(part, rule, got.Lacking)
+	rep.NoticeUnseenParts(&identity, &got)
 	t := tally{rule: rule, topic: topic}
 	var repeats []ids.Repeat
 	rep.cfg.IDs.Observe(rule, topic, topicID, got.Records, part.Index, offset, func(r ids.Repeat) {
@@ -115,14 +73,14 @@ func (rep *reporter) countObserved(part *wire.ProducePartition, raw []byte, rule
 	rep.add(&t)
 	rep.cfg.Stats.IDsRepeated.Add(t.Repeated)
 	if t.Repeated > 0 {
-		rep.noticeRule(topic, notice.RepeatsObserved)
+		rep.NoticeRule(topic, notice.RepeatsObserved)
 		rep.checkObserved(&idtable.Origin{Topic: topic, TopicID: topicID, Rule: rule}, raw, decoded, &identity, repeats)
 	}
 }
 
 // countOtherValues counts the records of a stored batch whose record key had another value before.
 // They are new messages. But then the record key is not an id, and the user should know.
-func (rep *reporter) countOtherValues(batch *idtable.Batch) {
+func (rep *Reporter) countOtherValues(batch *idtable.Batch) {
 	if batch.ValueDigests == nil {
 		return
 	}

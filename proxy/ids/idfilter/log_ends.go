@@ -1,0 +1,86 @@
+package idfilter
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/IBM/sarama"
+
+	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/step/ask"
+	"github.com/oncegate/oncegate/proxy/step/topics"
+)
+
+// The search for a slot begins at the offset where its partition has ended before. This file finds these offsets.
+
+// logEnd returns a lower bound for the offset of the partition's next batch.
+func (j *job) logEnd() (from int64, err error) {
+	at := j.partition()
+	from, known := j.cfg.IDs.LogEnd(at)
+	if !known {
+		j.noteWaitForKafka()
+		from, err = j.w.Log().End(j.ctx)
+	}
+	switch {
+	case j.login.IsPassthrough() && errors.Is(err, sarama.ErrTopicAuthorizationFailed):
+		return 0, ask.Forbidden // a user that may write may also list offsets
+	case err != nil:
+		return 0, err
+	case !known:
+		j.cfg.IDs.NoteLogEnd(at, from)
+	}
+	return from, nil
+}
+
+func (j *job) partition() topics.Partition {
+	return topics.Partition{Topic: j.batch.Producer.Topic, Index: j.w.To.Index}
+}
+
+// learnLogEnds asks in one request for the end offsets that some jobs lack. Some clients send only one partition in each
+// request. So it also asks for the other partitions of their topics that have the same leader.
+func (s *Step) learnLogEnds(jobs []*job) {
+	var wanted []topics.Partition
+	isKnown := func(at topics.Partition) bool { _, known := s.cfg.IDs.LogEnd(at); return known }
+	for _, j := range jobs {
+		if !isKnown(j.partition()) {
+			wanted = append(append(wanted, j.partition()), j.neighbours()...)
+		}
+	}
+	if wanted = slices.DeleteFunc(wanted, isKnown); len(wanted) < 2 {
+		return // no round trip would be saved; a job asks for its own partition in logEnd
+	}
+	for _, j := range jobs {
+		j.noteWaitForKafka()
+	}
+	for at, end := range jobs[0].broker().ListOffsets(wanted, kafkalog.Newest) {
+		if end.ErrorCode == wire.None {
+			s.cfg.IDs.NoteLogEnd(at, end.Offset)
+		}
+	}
+}
+
+// neighbourPause is how many seconds lie between two questions about a topic's other partitions. The broker may refuse them.
+const neighbourPause = 60
+
+// neighbours returns the partitions of the job's topic that have its leader, unless they were asked for a moment ago.
+func (j *job) neighbours() (all []topics.Partition) {
+	own, now := j.partition(), j.cfg.Clock.Seconds()
+	j.mu.Lock()
+	askedAt, isAsked := j.askedEnds.Get(own.Topic)
+	if isAsked = isAsked && now-askedAt < neighbourPause; !isAsked {
+		j.askedEnds.Put(own.Topic, now)
+	}
+	j.mu.Unlock()
+	ownLeader, _ := j.cfg.Cluster.Leader(j.batch.Topic, own.Index)
+	for index := int32(0); !isAsked; index++ {
+		leader, exists := j.cfg.Cluster.Leader(j.batch.Topic, index)
+		if !exists {
+			break
+		}
+		if leader == ownLeader {
+			all = append(all, topics.Partition{Topic: own.Topic, Index: index})
+		}
+	}
+	return all
+}

@@ -1,0 +1,112 @@
+package idfilter
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/oncegate/oncegate/dedup/ids"
+	"github.com/oncegate/oncegate/proxy/writer/core"
+	"github.com/oncegate/oncegate/upstream"
+)
+
+// A job reserves a slot before each lookup, since a shared store claims the new ids with that lookup.
+
+// reservations are the slots that a job has reserved.
+type reservations struct {
+	all       []ids.Slot
+	hasUnused bool // nothing is claimed for the last one yet, so the next lookup can take it
+	refused   int  // how many the broker has refused; see leaveRefusedSlot
+}
+
+// slotOwners knows the running jobs of a connection, by the slots that they have reserved. The zero value is empty.
+type slotOwners struct {
+	mu     sync.Mutex
+	bySlot map[ids.Slot]*job
+}
+
+func (o *slotOwners) add(slot ids.Slot, j *job) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.bySlot == nil {
+		o.bySlot = make(map[ids.Slot]*job)
+	}
+	o.bySlot[slot] = j
+}
+
+func (o *slotOwners) remove(slots []ids.Slot) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, slot := range slots {
+		delete(o.bySlot, slot)
+	}
+}
+
+// of returns nil if no running job has the slot.
+func (o *slotOwners) of(slot ids.Slot) *job {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.bySlot[slot]
+}
+
+// reserveSlot makes sure that the batch has a NewSlot for which nothing is claimed.
+func (j *job) reserveSlot() error {
+	from, err := j.logEnd()
+	if err != nil || j.slots.hasUnused {
+		return err
+	}
+	stamp, err := j.w.NewSlot()
+	if errors.Is(err, upstream.ErrNoProducerIDs) { // the client's retry is forwarded
+		j.ask.StopStamping(err.Error())
+	}
+	if err != nil {
+		return err
+	}
+	slot := ids.Slot{Topic: j.batch.TopicID, Partition: j.w.To.Index, ProducerID: stamp.ProducerID, Epoch: stamp.Epoch, First: stamp.First, From: from}
+	j.batch.NewSlot = slot
+	j.slots.all, j.slots.hasUnused = append(j.slots.all, slot), true
+	j.owners.add(slot, j)
+	return nil
+}
+
+func stampOf(slot ids.Slot) core.Stamp {
+	return core.Stamp{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
+}
+
+// releaseSlots is called when the job ends. The writer gets an unused slot back, for its next batch.
+func (j *job) releaseSlots() {
+	j.owners.remove(j.slots.all)
+	if j.slots.hasUnused {
+		j.w.PassSlot(j.w.To.Index, stampOf(j.batch.NewSlot), 0)
+	}
+}
+
+// olderOwner returns the job that is about to fill the verdict's slot, if that is an older one of this connection. That happens if
+// the client has sent an id to two partitions. Only the newer job waits, so nobody waits in a circle.
+func (t *jobTurn) olderOwner() *job {
+	slot := t.batch.Verdict.Claim.Slot
+	if slot == t.batch.NewSlot {
+		return nil
+	}
+	if owner := t.owners.of(slot); owner != nil && owner.number < t.number {
+		return owner
+	}
+	return nil
+}
+
+// awaitOwner waits for olderOwner, and learns from it what the slot holds. Afterwards the batch needs a new verdict.
+func (t *jobTurn) awaitOwner() error {
+	batch := t.batch
+	if owner := t.olderOwner(); owner != nil { // it may have ended since the core has asked
+		t.w.LeaveRound()
+		select {
+		case <-owner.done:
+		case <-t.ctx.Done():
+			return t.ctx.Err()
+		}
+		if filled := owner.filled; filled != nil && filled.slot == batch.Verdict.Claim.Slot {
+			t.cfg.IDs.SettleByRecords(batch, owner.batch.Written(), filled.offset)
+		}
+	}
+	t.cfg.IDs.Lookups.NextTurn(batch, false)
+	return nil
+}
