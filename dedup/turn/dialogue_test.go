@@ -375,7 +375,16 @@ func TestNoRecordOvertakesOneWithoutAnID(t *testing.T) {
 	p.job.SetVerified()
 	p.turn, p.verdict = p.job.Begin(p), ids.Verdict{Claim: new(ids.Claim), Write: []int{1}}
 	p.turn.SetVerdict(&p.verdict)
-	if got := []Kind{p.turn.Next().Kind, p.turn.Next().Kind}; !slices.Equal(got, []Kind{LeaveRound, AvoidSlot}) {
+	if got := []Kind{p.turn.Next().Kind, p.turn.Next().Kind, p.turn.Next().Kind}; !slices.Equal(got, []Kind{LeaveRound, Compare, AvoidSlot}) {
 		t.Errorf("the steps are %v", got)
+	}
+}
+
+func TestEachWriteNeedsANewAnswerAboutRivals(t *testing.T) {
+	turn := new(Job).Begin(nil)
+	turn.SetRivals(func(ids.ID) bool { return false })
+	turn.Wrote(produceerr.Meaning{Outcome: produceerr.Stored})
+	if turn.KnowsRivals() {
+		t.Error("the answer from before the write still counts")
 	}
 }

@@ -3,9 +3,7 @@ package simulate
 import (
 	"flag"
 	"fmt"
-	"maps"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -71,6 +69,9 @@ func steadyDigest(t *testing.T, p plan) uint64 {
 	return 0
 }
 
+// steadyKinds leaves out the plans with filling, whose reading races with the writes.
+var steadyKinds = []string{"none", "memory", "shared", "memory-payments", "shared-payments"}
+
 // digestLine is the form of a line in a file of digests: the kind of plan, the seed and the digest.
 const digestLine = "%s %d %016x\n"
 
@@ -85,7 +86,7 @@ func TestDigests(t *testing.T) {
 		t.Fatal("use either -write-digests or -compare-digests")
 	case *writeFlag != "":
 		var file []byte
-		for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+		for _, kind := range steadyKinds {
 			for i := range uint64(seeds()) {
 				p := kinds[kind](*firstFlag + i)
 				file = fmt.Appendf(file, digestLine, kind, p.seed, steadyDigest(t, p))

@@ -17,6 +17,16 @@ func (s small) check() model.Result {
 	}.Run()
 }
 
+// larger returns a world with one more part.
+//
+// In forgets, an invalid batch, a lost state and a late request can meet. With five parts, that can change the order. Order is
+// promised only for one failure at a time, so there the larger world judges only losses.
+func (s small) larger() small {
+	s.onlyLosses = s == forgets
+	s.parts++
+	return s
+}
+
 var (
 	faulty      = small{parts: 4, faults: 3}
 	restarting  = small{parts: 4, faults: 2, restarts: 1}
@@ -75,7 +85,7 @@ func TestModelCheck_Slow(t *testing.T) {
 	}
 	for name, s := range worlds {
 		if *full {
-			s.parts++
+			s = s.larger()
 		}
 		r := s.check()
 		if t.Logf("%s: %v", name, r); !r.All {
@@ -95,6 +105,8 @@ func TestModelCheckFindsPlantedBugs_Slow(t *testing.T) {
 		"a recovered producer id goes on counting":         with(killed, recoveredGoesOn),
 		"OUT_OF_ORDER_SEQUENCE_NUMBER is taken for stored": with(forgetful, gapIsProof),
 		"the error for a second copy counts for the first": with(restarting, doubtIgnored),
+		"with three faults, a later success is proof":      with(forgets.larger(), laterSuccessIsProof),
+		"with three faults, a gap is proof":                with(forgets.larger(), gapIsProof),
 		"a stored batch stays before an older one":         with(forgetful, storedStays),
 		"a slot in doubt gets other records":               with(ruled, slotUsedAgain),
 		"a refusal counts for all parts of a slot":         with(halving, refusalForAll),

@@ -31,6 +31,7 @@ type small struct {
 	invalidCode int16  // the error for the invalid part, if it is not INVALID_RECORD
 	noStamps    bool   // the broker refuses each batch with a producer id
 	redpanda    bool   // no error has an offset, and older epochs are not fenced
+	onlyLosses  bool   // the world is outside the promise, so duplicates and a changed order are no faults
 	bug         bug
 }
 
@@ -636,7 +637,7 @@ func (w *world) collect() {
 }
 
 func (w *world) fault() string {
-	if w.found != "" || w.onlyLossCounts {
+	if w.found != "" || w.onlyLossCounts || w.onlyLosses {
 		return w.found
 	}
 	log := w.records()

@@ -8,7 +8,7 @@ package refill
 // checked by looking further back, in steps that double.
 
 const (
-	firstStep  = 32       // about as many messages as one look shows
+	firstStep  = 32       // one look shows about so many messages
 	maxUndated = 16 << 10 // a longer run of messages without a date hides the dates before it
 )
 
@@ -63,6 +63,6 @@ func (s *StartSearch) Saw(batches []Seen) {
 	case from <= s.oldest || s.Start-from >= maxUndated:
 		s.back = 0
 	default:
-		s.back = 2 * max(firstStep, s.Start-from)
+		s.back = max(firstStep, 2*(s.Start-from))
 	}
 }

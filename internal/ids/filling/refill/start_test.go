@@ -34,7 +34,7 @@ func TestTheFirstDatedBatchIsFoundAmongUndatedOnes(t *testing.T) {
 }
 
 func TestALogWithoutDatesCostsFewLooks(t *testing.T) {
-	if start, looks := search(1e9, func(int64) bool { return false }); start != 1e9 || looks > 10 {
+	if start, looks := search(1e9, func(int64) bool { return false }); start != 1e9 || looks > 11 {
 		t.Errorf("%d looks find %d", looks, start)
 	}
 }
