@@ -61,6 +61,9 @@ func (r *Record) Equals(with Place) bool {
 	return !hasDigest || r.isComparable(with) && !r.Differs(with)
 }
 
+// IsIncomparable reports whether the stored record has no digest of what the record's rule compares.
+func (r *Record) IsIncomparable(with Place) bool { return !r.Equals(with) && !r.Differs(with) }
+
 // Refusal says why a batch must be refused.
 type Refusal struct {
 	// Records lists the records that conflict, by their index in the batch.

@@ -390,7 +390,7 @@ func (t *Table) free(c *Claim, id ID) {
 // that of the first one, −1 if the broker did not say.
 func (t *Table) Acknowledged(v *Verdict, batch []Record, offset int64) {
 	if !v.Sure {
-		panic("keys: the slot may hold other records")
+		panic("ids: the slot may hold other records")
 	}
 	if v.Claim.over {
 		return

@@ -17,7 +17,7 @@ import (
 
 // Programs are killed at any moment, start again, and send their last messages once more, to any
 // partition. While they send, Oncegate is killed and frozen, brokers are killed, and leaders move.
-// With keys, each message is stored exactly once, though all have the same value. Without, many are
+// With ids, each message is stored exactly once, though all have the same value. Without, many are
 // stored several times. With a shared store, it does not matter through which Oncegate a message
 // comes.
 func TestIDsOutliveKills_Long(t *testing.T) {
@@ -84,7 +84,7 @@ func TestIDsOutliveKills_Long(t *testing.T) {
 		}, bootstraps...)
 		once(t, topic)
 	})
-	// If the store loses its keys, messages may be stored twice. None may be lost.
+	// If the store loses its ids, messages may be stored twice. None may be lost.
 	t.Run("emptied store", func(t *testing.T) {
 		topic, store := newTopic(t, cluster), redis.Start(t)
 		all, bootstraps := sharing(t, store)

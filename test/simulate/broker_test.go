@@ -422,7 +422,7 @@ func (b *broker) start(forgetful bool) {
 	}
 }
 
-// listOffsets returns the end of the log, its start, or the offset of a time. In a plan without keys
+// listOffsets returns the end of the log, its start, or the offset of a time. In a plan without ids
 // or streams, the records' timestamps have nothing to do with the clock, so each time is at the start.
 func (b *broker) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	r := req.ResponseKind().(*kmsg.ListOffsetsResponse)

@@ -33,26 +33,26 @@
 //   - late: every request is answered, or its connection is closed, in limited time, and after the
 //     last fault the clients can finish their work.
 //
-// # Keys
+// # Ids
 //
 // Each seed has two more plans, in which the topic has idempotency keys (idplan_test.go). In one the
-// keys are in memory, with a STATE_DIR that lasts, or that each restart loses. In the other, up to three Oncegates share a store,
-// which can be slow, cut off, down or emptied (store_test.go). The applications repeat keys of other
-// producers, sessions and partitions. All records with one key are one message, and the referee counts
+// ids are in memory, with a STATE_DIR that lasts, or that each restart loses. In the other, up to three Oncegates share a store,
+// which can be slow, cut off, down or emptied (store_test.go). The applications repeat ids of other
+// producers, sessions and partitions. All records with one id are one message, and the referee counts
 // messages (ledger_test.go):
 //
 //   - lost, early: when a message is acknowledged, it is in the log. So is one with acks=0, unless a
 //     fault has struck.
-//   - twice: it is there once. It may be there once for each send if the keys were lost, if the store
+//   - twice: it is there once. It may be there once for each send if the ids were lost, if the store
 //     was down and IDEMPOTENCY_STORE_DOWN is forward, or if it has acks=0 and a fault has struck.
 //   - astray: it is in a partition to which it was sent.
 //   - order: a client gets no success for a batch while an earlier one is missing, and the records
-//     whose keys only it has are stored in its order.
+//     whose ids only it has are stored in its order.
 //   - offset, answers, refused, late: as above.
 //
 // # Payments
 //
-// Both plans with keys also run under the rule for payments (payments_test.go): compare= with dead-letter=,
+// Both plans with ids also run under the rule for payments (payments_test.go): compare= with dead-letter=,
 // conflict=reject or both. Some repeats have another amount, and the dead-letter topic may refuse its letters. The
 // referee also checks:
 //
@@ -102,7 +102,7 @@
 // # Limits
 //
 // The simulation has no transactions, and no cluster or Sentinels for the store. Its brokers
-// never lose a committed record, all have the same metadata, and no key outlives its window. Sockets never fill up,
+// never lose a committed record, all have the same metadata, and no id outlives its window. Sockets never fill up,
 // and neither the proxy's work nor its dials take time.
 //
 // Timers that end at the same moment fire in a random order. With filling, that happens often: about half of those seeds

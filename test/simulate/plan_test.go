@@ -48,10 +48,10 @@ type clientPlan struct {
 	think      time.Duration // between batches, at most
 	begins     time.Duration // it waits so long before its first batch
 
-	// Only for a topic with keys:
+	// Only for a topic with ids:
 	ids       ids
-	withoutID int  // percentage of the records that have no key
-	variants  int  // percentage of those with a key that are tombstones, new deliveries or invalid
+	withoutID int  // percentage of the records that have no id
+	variants  int  // percentage of those with an id that are tombstones, new deliveries or invalid
 	site      int  // where it connects first
 	roams     bool // may go to another site when it has lost a connection
 }
@@ -124,7 +124,7 @@ const (
 	appended                // the broker has appended its batches
 	answered                // the broker has answered
 	answering               // the proxy has answered
-	claiming                // the shared store gets claims, or news of their keys
+	claiming                // the shared store gets claims, or news of their ids
 	claimed                 // the shared store has carried them out
 	moments
 )

@@ -25,17 +25,17 @@ const (
 	answersSwapped      // two answers come in the wrong order
 	equalIsRetry        // an equal message with the same client id is treated as a retry
 
-	// On a topic with keys (idbugs_test.go):
-	seenIsStored    // a key counts as stored as soon as it has arrived
-	retryHasNewSlot // a pending key is written again outside its slot
+	// On a topic with ids (idbugs_test.go):
+	seenIsStored    // an id counts as stored as soon as it has arrived
+	retryHasNewSlot // a pending id is written again outside its slot
 	slotNotRead     // a broker's success counts, although the slot may hold other records
 	slotMisread     // the records in a slot are not recognised
-	idsNotRestored  // a new process begins without the keys
-	idsForgotten    // keys are forgotten within the window
-	pendingIsStored // a key that is pending in the store counts as stored
-	claimExpires    // a pending key is free again after a moment
+	idsNotRestored  // a new process begins without the ids
+	idsForgotten    // ids are forgotten within the window
+	pendingIsStored // an id that is pending in the store counts as stored
+	claimExpires    // a pending id is free again after a moment
 	groupIsSplit    // a group counts as claimed although only a part of it was free
-	storeNotShared  // the Oncegates don't see each other's keys
+	storeNotShared  // the Oncegates don't see each other's ids
 	outageIgnored   // records are written while the store is down
 
 	// Under the rule for payments:

@@ -108,8 +108,8 @@ var regressions = []regression{
 		},
 	},
 	{
-		// A batch with acks=0 had records with and without a key. The broker stored it, but returned
-		// an error. The proxy's next attempt stored the records without a key again.
+		// A batch with acks=0 had records with and without an id. The broker stored it, but returned
+		// an error. The proxy's next attempt stored the records without an id again.
 		"acks=0 stores a record without a key once",
 		plan{
 			seed: 1209, brokers: 1, partitions: 1, giveUp: 5 * time.Second, idle: time.Minute,

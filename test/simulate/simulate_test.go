@@ -61,7 +61,7 @@ func tenth(least int) int {
 	return max(least, seeds()/10)
 }
 
-// eachPlace runs a subtest for the plans without keys, with keys in memory, and with a shared store.
+// eachPlace runs a subtest for the plans without ids, with ids in memory, and with a shared store.
 func eachPlace(t *testing.T, test func(*testing.T, idPlace)) {
 	for place := range idPlaces {
 		t.Run("keys="+placeNames[place], func(t *testing.T) { test(t, place) })

@@ -9,7 +9,7 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/records"
 )
 
-// Two applications send some equal keys through two Oncegates, so a batch is written in turns. One
+// Two applications send some equal ids through two Oncegates, so a batch is written in turns. One
 // fault strikes, at each step in turn. So these runs don't depend on how many steps the proxy takes.
 //
 // With IDEMPOTENCY_STORE_DOWN=forward, a claim that failed in a later turn made the proxy write the

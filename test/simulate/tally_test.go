@@ -17,7 +17,7 @@ type tally struct {
 	withoutOffset int // batches that were acknowledged without an offset
 	forgotten     int // retried batches that their broker no longer knew
 	keys          int // that reached the proxy
-	repeats       int // records of the applications whose key another record had before
+	repeats       int // records of the applications whose id another record had before
 	pipelines     int // with claims or news, that the shared store got
 
 	conflicts, rejected int // under the rule for payments: records that were skipped, and batches

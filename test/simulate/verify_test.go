@@ -84,7 +84,7 @@ func (w *world) verify() {
 	}
 }
 
-// verifyRecords checks the log of a topic without keys.
+// verifyRecords checks the log of a topic without a rule.
 func (w *world) verifyRecords() {
 	for _, p := range w.log.partitions {
 		w.count(p)

@@ -39,8 +39,8 @@ type world struct {
 	lossy   time.Duration             // when the first fault struck, apart from closeClient; 0: none yet
 	sites   []*site
 	gates   []*gate // of all sites, in the order of their starts
-	store   *store  // nil unless the sites share their keys
-	ledger  ledger  // nil unless the topic has keys and the plan has clients
+	store   *store  // nil unless the sites share their ids
+	ledger  ledger  // nil unless the topic has ids and the plan has clients
 	dir     string
 	over    bool // the clients stop
 
@@ -69,7 +69,7 @@ type world struct {
 // options select how a plan is run.
 type options struct {
 	mayBeSlow bool // in a plan with streams, the waits are not compared with the twin's
-	control   bool // no producer ids, no stamping, no rule for keys
+	control   bool // no producer ids, no stamping, no rule for ids
 	bug       bug
 	loud      bool // keep the trace
 	direct    bool // Kafka alone: the streams run without Oncegate

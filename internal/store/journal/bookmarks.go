@@ -35,7 +35,7 @@ func LoadBookmarks(dir string) map[string]Bookmarks {
 	return all
 }
 
-// SaveBookmarks replaces the bookmarks in the directory of a Keys.
+// SaveBookmarks replaces the bookmarks in the directory of the ids.
 func SaveBookmarks(dir string, all map[string]Bookmarks) error {
 	name := filepath.Join(dir, bookmarksFile)
 	text, err := json.Marshal(all)

@@ -1,5 +1,5 @@
 // Package journal keeps two things on disk that must outlive the process: batches whose acknowledgement may
-// not have reached their clients, and the ids of records (see Keys).
+// not have reached their clients, and the ids of records (see IDs).
 //
 // Batches without a producer id are read from the socket into a memory-mapped file. So they outlive the
 // process without a copy or a digest for each batch. The memory budget counts them once, also if STATE_DIR is in memory.
@@ -30,9 +30,9 @@ type Config struct {
 	Dir string // created if it does not exist
 	// Size is how many bytes of batches the file can hold.
 	Size int64
-	// Fsync makes Keys survive a crash of the machine, not only of the process.
+	// Fsync makes IDs survive a crash of the machine, not only of the process.
 	Fsync bool
-	// Window is how long Keys remembers a stored id whose topic it doesn't know; 0 means forever.
+	// Window is how long IDs remembers a stored id whose topic it doesn't know; 0 means forever.
 	Window time.Duration
 	Log    *zap.Logger
 }

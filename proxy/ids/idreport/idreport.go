@@ -218,7 +218,7 @@ func (rep *Reporter) SaveUnchecked(topic []byte, topicID kafkaid.TopicID) {
 // noticeUnknownPolicy gives a notice if Oncegate does not know whether a batch's topic is compacted, unless the filter has
 // given one. It is called when repeats are skipped.
 func (rep *Reporter) noticeUnknownPolicy(batch *idtable.Batch) {
-	if rep.cfg.IsPolicyUnknown(batch.TopicID) && batch.Rule.NeedsPolicy() && !batch.Identity.SkipsCompacted() {
+	if rep.cfg.IsPolicyUnknown(batch.TopicID) && batch.Rule.DependsOnPolicy() && !batch.Identity.SkipsCompacted() {
 		rep.client.Notice(notices.Notice{Kind: notice.PolicyUnknown, Topic: batch.Topic})
 	}
 }

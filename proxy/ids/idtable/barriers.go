@@ -66,8 +66,8 @@ func (n barrierName) idOf(by replay.Stamp) ids.ID {
 // unresolvedID names the entry that says that an id is unresolved.
 func unresolvedID(id replay.ShortID) ids.ID { return ids.ID{uint64(id), 'U' << 56} }
 
-// findRestoredBarriers adds the topics that have barriers in the journal to Table.withOld, and restores the unresolved ids.
-func (m *memoryStore) findRestoredBarriers() {
+// restoreBarriers adds the topics that have barriers in the journal to Table.withOld, and restores the unresolved ids.
+func (m *memoryStore) restoreBarriers() {
 	for _, run := range m.table.enforced.Runs() {
 		m.table.enforced.Each(run, func(id ids.ID, at ids.Place) {
 			switch short := replay.ShortID(id[0]); id {

@@ -115,8 +115,8 @@ func (r *Rule) identityDigest() uint64 {
 	return xxhash.Sum64String(fmt.Sprintf("%s%s %s", r.Name().Kind, r.Name().Rest, r.Deliveries))
 }
 
-// NeedsPolicy reports whether what the rule skips depends on whether its topic is compacted.
-func (r *Rule) NeedsPolicy() bool { return r.Precaution == "" && !r.OnCompacted }
+// DependsOnPolicy reports whether what the rule skips depends on whether its topic is compacted.
+func (r *Rule) DependsOnPolicy() bool { return r.Precaution == "" && !r.OnCompacted }
 
 // Enforced reports whether records are skipped.
 func (r *Rule) Enforced() bool { return r != nil && !r.Observe }

@@ -186,7 +186,7 @@ func (s *sharedStore) CountFailedSearch(c *ids.Claim) bool {
 // IsExpired can be true after a kill. A client gets its success before the server is told. If Oncegate dies
 // in between, the ids stay pending.
 //
-// A repeat that finds such an id within its window barriers it as stored, for another window. So it counts for at most twice
+// A repeat that finds such an id within its window records it as stored, for another window. So it counts for at most twice
 // the window. Under a rule that does not end on time, it always counts.
 func (s *sharedStore) IsExpired(b *Batch) bool {
 	return b.Rule.EndsOnTime() && time.Since(time.UnixMilli(b.Verdict.Claim.At)) > s.table.WindowOf(b.Rule)

@@ -11,7 +11,7 @@ import (
 )
 
 // Two batches were stored in the same second, and the next one after a long pause. A restart does
-// not bring back the keys whose window is over. Equal messages are new ones by now.
+// not bring back the ids whose window is over. Equal messages are new ones by now.
 func TestOldIDsStayForgotten(t *testing.T) {
 	cfg := Config{Rules: []Rule{}, Window: time.Hour, Bytes: 1 << 20, Journal: journal.Config{Dir: t.TempDir(), Log: zap.NewNop()}}
 	table, err := New(cfg)
@@ -36,7 +36,7 @@ func TestOldIDsStayForgotten(t *testing.T) {
 	}
 }
 
-// A batch with a known key needs a question about its topic first. Nothing of it is claimed until then.
+// A batch with a known id needs a question about its topic first. Nothing of it is claimed until then.
 func TestSubmitIfNoneStored(t *testing.T) {
 	table, err := New(Config{Rules: []Rule{}, Window: time.Hour, Bytes: 1 << 20})
 	if err != nil {

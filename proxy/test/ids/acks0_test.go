@@ -31,7 +31,7 @@ func refuseAll(r *Rig, code int16) {
 	})
 }
 
-// Keys work for a client that wants no answers, and it gets none.
+// Ids work for a client that wants no answers, and it gets none.
 func TestIDsWithoutAnswers(t *testing.T) {
 	t.Parallel()
 	for _, shared := range []bool{false, true} {
@@ -92,7 +92,7 @@ func TestBacklogWithoutAnswers(t *testing.T) {
 }
 
 // The broker does not take a batch, for a reason that acks=0 alone would not have met. The batch is
-// stored all the same, and its key counts only if the broker has said so.
+// stored all the same, and its id counts only if the broker has said so.
 func TestTroubleWithoutAnswers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -128,7 +128,7 @@ func TestKnownIDsDoNotPassWithoutAnswers(t *testing.T) {
 	Expect(t, "log", r.Values(t), "ab")
 }
 
-// The keys can't be looked up. A client with acks=0 would not send its messages again, so they pass.
+// The ids can't be looked up. A client with acks=0 would not send its messages again, so they pass.
 func TestIDsAreAwayWithoutAnswers(t *testing.T) {
 	t.Parallel()
 	passes := func(t *testing.T, r *Rig) {

@@ -12,8 +12,8 @@ import (
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
-// A request has records with keys, and others that Oncegate does not follow. All in-sync
-// replicas must have those with keys before they count as stored.
+// A request has records with ids, and others that Oncegate does not follow. All in-sync
+// replicas must have those with ids before they count as stored.
 func TestIDsAreOnAllReplicas(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, ByHeader, func(c *proxy.Config) { c.Stamp, c.RaiseAcks = false, false })
@@ -50,7 +50,7 @@ func TestRuledBatchesFailBehindTheFirst(t *testing.T) {
 	}
 }
 
-// The brokers give Oncegate no producer ids. Then keys are not used, and a client's own
+// The brokers give Oncegate no producer ids. Then ids are not used, and a client's own
 // sequences count. Without STATE_DIR, such a client would lend its own id.
 func TestIDsWithoutProducerIDs(t *testing.T) {
 	t.Parallel()
@@ -100,7 +100,7 @@ func TestRefusedIDsAreForgotten(t *testing.T) {
 	Expect(t, "another try", c.Produce(ProduceRequest(9, 1, Plain(0, "b", Recent))), []Answer{{0, 0, 0}})
 }
 
-// A client gives up on messages, and nobody knows whether they are stored. Their keys are
+// A client gives up on messages, and nobody knows whether they are stored. Their ids are
 // forgotten after the window, like those of stored ones.
 func TestPendingIDsAreForgotten(t *testing.T) {
 	t.Parallel()

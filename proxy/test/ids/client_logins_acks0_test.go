@@ -12,7 +12,7 @@ import (
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
-// Keys work with acks=0. A user that may not write loses its connection, as with Kafka.
+// Ids work with acks=0. A user that may not write loses its connection, as with Kafka.
 func TestOwnLoginsWithoutAnswers(t *testing.T) {
 	t.Parallel()
 	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
@@ -53,7 +53,7 @@ func TestOwnLoginWithoutAnswersAtAFormerLeader(t *testing.T) {
 	}
 }
 
-// A user loses its right in the middle of a connection. After the broker's first refusal, it claims no more keys.
+// A user loses its right in the middle of a connection. After the broker's first refusal, it claims no more ids.
 func TestNoClaimsAfterTheRightIsGone(t *testing.T) {
 	t.Parallel()
 	r := newLoginsRig(t)

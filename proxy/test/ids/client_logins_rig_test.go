@@ -55,7 +55,7 @@ func newLoginsRig(t *testing.T, change ...func(*proxy.Config)) loginsRig {
 	return r
 }
 
-// inEachStore runs a test with keys in memory, and with a shared store. start returns a new rig.
+// inEachStore runs a test with ids in memory, and with a shared store. start returns a new rig.
 func inEachStore(t *testing.T, test func(t *testing.T, start func(*testing.T) loginsRig)) {
 	t.Run("memory", func(t *testing.T) {
 		t.Parallel()
@@ -63,12 +63,12 @@ func inEachStore(t *testing.T, test func(t *testing.T, start func(*testing.T) lo
 	})
 	t.Run("shared", func(t *testing.T) {
 		t.Parallel()
-		server := redis.Start(t) // keys cover the topic's id, so rigs don't see each other's
+		server := redis.Start(t) // ids cover the topic's id, so rigs don't see each other's
 		test(t, func(t *testing.T) loginsRig { return newLoginsRig(t, Sharing(t, server)) })
 	})
 }
 
-// anew starts another proxy, which knows no keys. It has no cutter, which would wait for answers with acks=0.
+// anew starts another proxy, which knows no ids. It has no cutter, which would wait for answers with acks=0.
 func (r loginsRig) anew(change ...func(*proxy.Config)) loginsRig {
 	r.Rig, r.cut = NewRigBefore(r.t, r.Broker, r.Broker.ListenAddrs()[:1], append([]func(*proxy.Config){ByHeader}, change...)...), nil
 	r.BrokerAddr = r.Addr().String()

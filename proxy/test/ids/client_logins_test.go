@@ -18,7 +18,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/tap"
 )
 
-// A key counts for all users. The control has no rule.
+// An id counts for all users. The control has no rule.
 func TestIDsOfOwnLogins(t *testing.T) {
 	t.Parallel()
 	send := func(r loginsRig) {
@@ -118,7 +118,7 @@ func TestWaitingRequestsOfOwnLogins(t *testing.T) {
 	})
 }
 
-// One client can't reach a slot. Its other keys stay pending, and a client that can finds them stored.
+// One client can't reach a slot. Its other ids stay pending, and a client that can finds them stored.
 func TestUnreachableSlotStaysPendingForOthers(t *testing.T) {
 	t.Parallel()
 	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
@@ -175,7 +175,7 @@ func TestOwnLoginLearnsOfANewLeader(t *testing.T) {
 	})
 }
 
-// A user that may not write gets the broker's refusal, whatever is known of its keys. It leaves nothing behind.
+// A user that may not write gets the broker's refusal, whatever is known of its ids. It leaves nothing behind.
 func TestIDsOfUsersThatMayNotWrite(t *testing.T) {
 	t.Parallel()
 	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
@@ -235,7 +235,7 @@ func TestRightsThatAreNotListed(t *testing.T) {
 	}
 }
 
-// A known key gets no success once the user has lost its right. That is also so for Oncegate's own user.
+// A known id gets no success once the user has lost its right. That is also so for Oncegate's own user.
 func TestKnownIDAfterTheRightIsGone(t *testing.T) {
 	t.Parallel()
 	r := newLoginsRig(t)
@@ -249,7 +249,7 @@ func TestKnownIDAfterTheRightIsGone(t *testing.T) {
 	}
 }
 
-// A client that has not logged in claims no keys.  That holds with acks=0, too.
+// A client that has not logged in claims no ids.  That holds with acks=0, too.
 func TestIDsOfAClientWithoutALogin(t *testing.T) {
 	t.Parallel()
 	r := newLoginsRig(t).anew()
@@ -312,7 +312,7 @@ func TestCleanupPolicyOfOwnLogins(t *testing.T) {
 	}
 }
 
-// The topic is created again. Its keys are new, also in an old connection.
+// The topic is created again. Its ids are new, also in an old connection.
 func TestRecreatedTopicOfOwnLogins(t *testing.T) {
 	t.Parallel()
 	r := newLoginsRig(t)
@@ -359,7 +359,7 @@ func TestRebuildWithoutALogin(t *testing.T) {
 	r.SaidOnce(t, "can't read earlier or lost ids", "STATE_DIR")
 }
 
-// The broker lacks what keys need. Its clients can write, and Oncegate says why the rule is not applied.
+// The broker lacks what ids need. Its clients can write, and Oncegate says why the rule is not applied.
 func TestOwnLoginsAtBrokersThatLackSomething(t *testing.T) {
 	t.Parallel()
 	for notice, offered := range map[string][]any{

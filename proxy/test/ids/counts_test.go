@@ -45,7 +45,7 @@ func TestUnansweredMessagesAreCounted(t *testing.T) {
 	Expect(t, "left out, and without a key", []uint64{r.Stats().IDsLeftOut.Load(), r.Stats().WithoutID.Load()}, []uint64{1, 0})
 }
 
-// The files also hold keys whose window is over. After a restart, they must not count as dropped for
+// The files also hold ids whose window is over. After a restart, they must not count as dropped for
 // want of room: that raises an alert.
 func TestOldIDsAreNotDroppedAtARestart(t *testing.T) {
 	t.Parallel()

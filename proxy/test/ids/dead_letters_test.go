@@ -48,8 +48,8 @@ type lettersRig struct {
 	writes  *atomic.Int32
 }
 
-// withEachStore runs a test with keys in memory, and with a shared store. other is another Oncegate with the same
-// keys: the same one, if they are in memory.
+// withEachStore runs a test with ids in memory, and with a shared store. other is another Oncegate with the same
+// ids: the same one, if they are in memory.
 func withEachStore(t *testing.T, test func(t *testing.T, r lettersRig, other *Rig)) {
 	withEachStoreAt(t, deadTopic, test)
 }

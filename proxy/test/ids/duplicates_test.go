@@ -21,7 +21,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
-// A record whose key is stored is left out, whoever sends it, to whatever partition. The others
+// A record whose id is stored is left out, whoever sends it, to whatever partition. The others
 // in its batch are stored.
 func TestStoredOnceByID(t *testing.T) {
 	t.Parallel()
@@ -152,7 +152,7 @@ func TestRuledBatchesFailInOrder(t *testing.T) {
 	Expect(t, "the old epoch", c.Produce(batch(4, "z"))[0].Code, 47)
 }
 
-// A client uses a key again for another message. The message is left out, and counted.
+// A client uses an id again for another message. The message is left out, and counted.
 func TestOtherContentUnderAnID(t *testing.T) {
 	t.Parallel()
 	r := NewRig(t, ByHeader)
@@ -165,7 +165,7 @@ func TestOtherContentUnderAnID(t *testing.T) {
 	r.Logged(t, "a client sends messages with a known id but other content")
 }
 
-// Records without a key: those of a client with a producer id are recognised by their
+// Records without an id: those of a client with a producer id are recognised by their
 // sequences, and those of others as on any topic. Equal messages are all stored.
 func TestRecordsWithoutAnID(t *testing.T) {
 	t.Parallel()
@@ -185,7 +185,7 @@ func TestRecordsWithoutAnID(t *testing.T) {
 	Expect(t, "records without a key, but for the last retry", r.Stats().WithoutID.Load(), 9)
 }
 
-// A topic is deleted and created again. Its keys are new, though no batch with known keys
+// A topic is deleted and created again. Its ids are new, though no batch with known ids
 // reaches a broker.
 func TestIDsOfARecreatedTopic(t *testing.T) {
 	t.Parallel()
@@ -243,7 +243,7 @@ func TestRecordKeysOfACompactedTopic(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, value := range []string{"1", "2", "1"} {
-			for _, key := range []string{"k", ""} { // an empty one is no key
+			for _, key := range []string{"k", ""} { // an empty one is no id
 				if err := client.ProduceSync(t.Context(), &kgo.Record{Key: []byte(key), Value: []byte(value)}).FirstErr(); err != nil {
 					t.Fatal(err)
 				}
@@ -258,7 +258,7 @@ func TestRecordKeysOfACompactedTopic(t *testing.T) {
 	}
 }
 
-// A key counts only in its own topic.
+// An id counts only in its own topic.
 func TestIDInTwoTopics(t *testing.T) {
 	t.Parallel()
 	r := NewRuledRig(t)
@@ -317,7 +317,7 @@ func TestTakenSlotIsRead(t *testing.T) {
 	Expect(t, "log end", c.End(0), 2)
 }
 
-// claimOf returns the claim in which a letter's key is pending.
+// claimOf returns the claim in which a letter's id is pending.
 func claimOf(r *Rig, t *testing.T) *ids.Claim {
 	t.Helper()
 	all := r.IDs.PendingClaims()
@@ -380,7 +380,7 @@ func TestSlotThatCanNotBeFilled(t *testing.T) {
 	Expect(t, "unchecked records", r.Stats().IDsUnchecked.Load(), 1)
 }
 
-// An idempotent producer sends a message without a key to every partition. Each partition has its
+// An idempotent producer sends a message without an id to every partition. Each partition has its
 // own sequences, so equal ones don't make it a retry.
 func TestMessageWithoutIDToEveryPartition(t *testing.T) {
 	t.Parallel()
@@ -394,7 +394,7 @@ func TestMessageWithoutIDToEveryPartition(t *testing.T) {
 	Expect(t, "log ends", c.Ends(3), []int64{1, 1, 1})
 }
 
-// One request of a web service makes several messages, and all get its key. They come in one batch.
+// One request of a web service makes several messages, and all get its id. They come in one batch.
 // Those that are left out must be counted.
 func TestOtherContentInOneBatch(t *testing.T) {
 	t.Parallel()

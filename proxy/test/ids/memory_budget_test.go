@@ -58,7 +58,7 @@ func TestRuledBatchesWaitCompressed(t *testing.T) {
 	}
 }
 
-// Records with keys count against the memory budget, however small their request is.
+// Records with ids count against the memory budget, however small their request is.
 func TestRuledRecordsTakeMemory(t *testing.T) {
 	t.Parallel()
 	const count = 1000
@@ -107,7 +107,7 @@ func TestRuledBatchesTakeMemory(t *testing.T) {
 	}
 }
 
-// A request has arrived, and waits for more memory for its keys. Meanwhile it still counts. Otherwise
+// A request has arrived, and waits for more memory for its ids. Meanwhile it still counts. Otherwise
 // each connection could hold one more request than there is memory for.
 func TestWaitingRequestKeepsItsMemory(t *testing.T) {
 	t.Parallel()

@@ -20,7 +20,7 @@ func refuseNext(r *Rig, code int16) {
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, code), nil, true })
 }
 
-// twoGates returns two proxies that know the same keys. Without a store, they are the same.
+// twoGates returns two proxies that know the same ids. Without a store, they are the same.
 func twoGates(t *testing.T, shared bool) (a, b *Rig) {
 	if !shared {
 		a = NewRig(t, ByHeader)

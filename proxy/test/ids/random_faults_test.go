@@ -36,7 +36,7 @@ func TestEachIDIsStoredOnce_Slow(t *testing.T) {
 	}
 }
 
-// The same with three Oncegates that share their keys. Each program connects to any of them.
+// The same with three Oncegates that share their ids. Each program connects to any of them.
 func TestEachSharedIDIsStoredOnce_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
@@ -48,7 +48,7 @@ func TestEachSharedIDIsStoredOnce_Slow(t *testing.T) {
 	}
 }
 
-// The control: without keys, the same programs store most messages several times.
+// The control: without ids, the same programs store most messages several times.
 func TestWithoutIDsCrashesCauseDuplicates_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
@@ -63,7 +63,7 @@ func TestWithoutIDsCrashesCauseDuplicates_Slow(t *testing.T) {
 	}
 }
 
-// crashes runs the programs with so many Oncegates. keys, if any, says how those find records
+// crashes runs the programs with so many Oncegates. ids, if any, says how those find records
 // that are stored. It returns how often each of 720 ids is stored.
 func crashes(t *testing.T, oncegates int, keys func(*proxy.Config)) (copies map[string]int) {
 	broken := dice.Fixed(1)

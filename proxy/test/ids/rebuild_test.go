@@ -16,7 +16,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/fake"
 )
 
-// STATE_DIR is lost. Oncegate reads the keys from the topic. Until it has reached the end, it
+// STATE_DIR is lost. Oncegate reads the ids from the topic. Until it has reached the end, it
 // accepts no records there. After that it needs the topic no more, though it is killed.
 func TestIDsAreReadFromTheirTopic(t *testing.T) {
 	t.Parallel()
@@ -54,7 +54,7 @@ func TestIDsAreReadFromTheirTopic(t *testing.T) {
 }
 
 // A partition has no leader, or its followers lag. Only the producers of its topic have to wait until
-// their keys are read. Then all keys are known, and outlive a kill.
+// their ids are read. Then all ids are known, and outlive a kill.
 func TestIDsOfATopicThatCanNotBeRead(t *testing.T) {
 	t.Parallel()
 	t.Run("no leader", func(t *testing.T) {
@@ -110,7 +110,7 @@ func oneTopicIsUnread(t *testing.T, kind kmsg.Key, answer func(kmsg.Request) (km
 	}
 }
 
-// If nothing is enforced yet, or Oncegate may not ask, no keys are read. The window must not say
+// If nothing is enforced yet, or Oncegate may not ask, no ids are read. The window must not say
 // otherwise.
 func TestNoIDsToRead(t *testing.T) {
 	t.Parallel()
@@ -184,7 +184,7 @@ func TestRebuildRevivesNoIDFromTheFuture(t *testing.T) {
 	})
 }
 
-// A broker does not know a partition for a moment. The topic is still there, so its keys must be read.
+// A broker does not know a partition for a moment. The topic is still there, so its ids must be read.
 func TestRebuildAfterAnUnknownPartition(t *testing.T) {
 	t.Parallel()
 	before := NewRig(t)

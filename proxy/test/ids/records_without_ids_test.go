@@ -32,7 +32,7 @@ func TestValueWithAnIDEndsOneWithout(t *testing.T) {
 }
 
 // An idempotent producer begins its sequences again, as franz-go does after PurgeTopicsFromClient.
-// Its messages have no key, and equal the earlier ones. It gets a broker's error, and no success
+// Its messages have no id, and equal the earlier ones. It gets a broker's error, and no success
 // without a copy. Then it begins a new epoch.
 func TestSequencesWithoutIDsBeginAgain(t *testing.T) {
 	t.Parallel()

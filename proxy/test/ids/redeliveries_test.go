@@ -47,7 +47,7 @@ func TestObserveCountsNoNewDelivery(t *testing.T) {
 	Expect(t, "repeated", r.Stats().IDsRepeated.Load(), 1)
 }
 
-// Keys that are read from the topic are the same as those of the client's batches.
+// Ids that are read from the topic are the same as those of the client's batches.
 func TestDeliveriesAreReadFromTheirTopic(t *testing.T) {
 	t.Parallel()
 	before := NewRig(t, ByHeader, withTry)

@@ -39,7 +39,7 @@ func TestIDsOfADeletedTopic(t *testing.T) {
 	Expect(t, "again", c.Produce(req)[0].Code, r.Direct(t).Produce(req)[0].Code)
 }
 
-// A key is pending in one partition, and its message comes again for another one. The retry has to
+// An id is pending in one partition, and its message comes again for another one. The retry has to
 // wait until the first partition has a leader again, and is stored there.
 func TestRetryWaitsForThePartitionOfItsFirstTry(t *testing.T) {
 	t.Parallel()

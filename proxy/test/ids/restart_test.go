@@ -15,7 +15,7 @@ import (
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
-// idsIn returns a change that notes keys in a directory.
+// idsIn returns a change that notes ids in a directory.
 func idsIn(dir string) func(*proxy.Config) {
 	return func(c *proxy.Config) {
 		ByContent(c)
@@ -34,7 +34,7 @@ func killed(t *testing.T, broker *kfake.Cluster, dir string, change ...func(*pro
 	return NewRigBefore(t, broker, broker.ListenAddrs(), append(change, idsIn(copied))...), copied
 }
 
-// Oncegate is killed several times. It still knows which keys are stored, and which may be.
+// Oncegate is killed several times. It still knows which ids are stored, and which may be.
 func TestIDsSurviveKills(t *testing.T) {
 	t.Parallel()
 	broker := NewBroker(t)

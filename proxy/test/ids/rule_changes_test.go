@@ -98,7 +98,7 @@ func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
 	}
 }
 
-// Observe sees a key whose message is refused. Enforce must not take it for stored.
+// Observe sees an id whose message is refused. Enforce must not take it for stored.
 func TestObservedIDsAreNotEnforced(t *testing.T) {
 	t.Parallel()
 	r := NewRuledRig(t, func(c *proxy.Config) { c.IDs.Rules[0].Observe = true })

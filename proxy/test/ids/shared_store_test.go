@@ -32,7 +32,7 @@ func TestSharedIDs(t *testing.T) {
 	Expect(t, "log ends", a.Direct(t).Ends(3), []int64{6, 2, 0})
 }
 
-// An Oncegate claims two keys, and its batch is on the way for long. Meanwhile another Oncegate
+// An Oncegate claims two ids, and its batch is on the way for long. Meanwhile another Oncegate
 // stores one of the records, with a new one. The late batch is refused, and then the first
 // Oncegate stores only what is missing.
 func TestLateBatchOfAnOldClaim(t *testing.T) {
@@ -51,7 +51,7 @@ func TestLateBatchOfAnOldClaim(t *testing.T) {
 }
 
 // The shared store is down. Clients get a retriable error, or their records are stored without
-// looking for the keys.
+// looking for the ids.
 func TestSharedStoreIsDown(t *testing.T) {
 	t.Parallel()
 	for forward, want := range map[bool]int16{false: wire.RequestTimedOut, true: wire.None} {
@@ -123,7 +123,7 @@ func TestRuledBatchesFailInOrderOnTwoConnections(t *testing.T) {
 	Expect(t, "both again", []int16{send(next, 0), send(next, 1)}, []int16{0, 0})
 }
 
-// A batch of equal messages without a key is too large. The Java client then splits it, and keeps
+// A batch of equal messages without an id is too large. The Java client then splits it, and keeps
 // the sequences. The second half must not be taken for the first one.
 func TestSplitBatchOfEqualMessages(t *testing.T) {
 	t.Parallel()
@@ -142,7 +142,7 @@ func TestSplitBatchOfEqualMessages(t *testing.T) {
 	}
 }
 
-// Every second key of a batch is pending in an old slot, as after a node of the store has failed.
+// Every second id of a batch is pending in an old slot, as after a node of the store has failed.
 // The messages keep their order. The number of writes does not grow with the batch, even if Oncegate
 // may not read what the slots hold.
 func TestBatchInTwoSlots(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 
 const week = 7 * 24 * time.Hour
 
-// The quiet topic has keys for a week. The busy one has Config.Window, an hour.
+// The quiet topic has ids for a week. The busy one has Config.Window, an hour.
 var (
 	quietRule = idtable.Rule{Topics: "quiet", By: records.ByContent, Window: week}
 	busyRule  = idtable.Rule{Topics: "busy", By: records.ByContent}
@@ -64,7 +64,7 @@ func stores(r *Rig, t *testing.T, topic, letters string, ago time.Duration) int6
 	}
 }
 
-// ruleStats describes each rule: its keys, those that were dropped, and its real window in hours.
+// ruleStats describes each rule: its ids, those that were dropped, and its real window in hours.
 func ruleStats(r *Rig) string {
 	var all []string
 	for _, s := range r.IDs.RuleStats() {
@@ -73,7 +73,7 @@ func ruleStats(r *Rig) string {
 	return strings.Join(all, ", ")
 }
 
-// Each rule has its own window, and a busy one pushes out only its own keys. That holds through changes of
+// Each rule has its own window, and a busy one pushes out only its own ids. That holds through changes of
 // the rules, and through kills.
 func TestWindowOfEachRule(t *testing.T) {
 	t.Parallel()
@@ -102,7 +102,7 @@ func TestWindowOfEachRule(t *testing.T) {
 	Expect(t, "after a week", stores(r, t, "quiet", "ab", 0), 2)
 }
 
-// The rebuild reads each rule's window. The keys outlive a kill with their times.
+// The rebuild reads each rule's window. The ids outlive a kill with their times.
 func TestRebuildReadsTheWindowOfEachRule(t *testing.T) {
 	t.Parallel()
 	broker, dir := twoTopics(t), t.TempDir()
@@ -125,8 +125,8 @@ func TestRebuildReadsTheWindowOfEachRule(t *testing.T) {
 	}
 }
 
-// In a shared store, a key lives for the window of its rule. Its value is that of earlier releases, unless
-// the rule refuses conflicts. A refused batch leaves no key behind.
+// In a shared store, an id lives for the window of its rule. Its value is that of earlier releases, unless
+// the rule refuses conflicts. A refused batch leaves no id behind.
 func TestWindowsInTheStore(t *testing.T) {
 	t.Parallel()
 	server, broker := redis.Start(t), twoTopics(t)

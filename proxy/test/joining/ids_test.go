@@ -162,7 +162,7 @@ func TestTheLimitOfSizeIsLearnt(t *testing.T) {
 	Expect(t, "log", r.Values(t), "abcdefghijklmnopqrstuvwx")
 }
 
-// The same key waits for two partitions. Nobody gets an error for that.
+// The same id waits for two partitions. Nobody gets an error for that.
 func TestAnIDWaitsForTwoPartitions(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		r := NewStrictRig(t, 1<<20, store)
