@@ -1,5 +1,6 @@
-// Package idtable is the table around the core dedup/ids. It holds the rules, the lock, and the store in which the ids are kept.
-// It knows no connection.
+// Package idtable holds what all connections share to recognise repeats: the rules, the store of ids, and their lock. The core
+// dedup/ids makes the decisions, and has no lock of its own. The store is either this process's memory with a journal in
+// STATE_DIR, or a server that several Oncegates share. The package knows no connection.
 package idtable
 
 import (
@@ -25,7 +26,7 @@ type Config struct {
 	Rules  []Rule        // the first rule that names a topic applies. If Rules is nil, no topic ever has a rule
 	Window time.Duration // how long a stored id is remembered, unless its rule says otherwise
 	Bytes  int64         // the memory for ids
-	// MostIDs lets the memory for the ids of enforced rules grow beyond Bytes. Before it has so many, new ids are refused. If it
+	// MostIDs lets the memory for the ids of enforced rules grow beyond Bytes. Near this number, new ids are refused. If it
 	// is 0, the memory does not grow, and forgets its oldest ids.
 	MostIDs int
 	// OnGrowth gets the size of that memory, some seconds after it has grown. It may be nil.
@@ -46,7 +47,7 @@ type Config struct {
 type Table struct {
 	Config
 
-	// The store's interfaces; see store.go.
+	// These all lead to the one store, in memory or shared. Each caller uses only the part that it needs (store.go).
 	Lookups    Lookups
 	Slots      Slots
 	Rivals     Rivals
@@ -59,34 +60,35 @@ type Table struct {
 
 	rules        atomic.Pointer[Rules]
 	rulesChanged atomic.Bool
-	withOld      sync.Map        // has the id of each topic for which this process has met an old record; see package replay
-	filler       *filling.Filler // nil without Config.Rebuild
-	earlier      earlierIDs
-	startedAt    int64 // in milliseconds
+	withOld      sync.Map        // by topic id: this process has met an old record there, so repeats may need a replay
+	filler       *filling.Filler // reads ids from the topics into the store; nil without Config.Rebuild
+	earlier      earlierIDs      // since when each topic's ids are known, for the status page
+	startedAt    int64           // in milliseconds
 
-	mu       sync.Mutex
-	journal  *journal.IDs // nil if ids are not saved in STATE_DIR
-	core     *ids.Table
-	enforced *ids.Memory // the ids of enforced rules
-	observed *ids.Memory // the ids of rules that only observe; nil until there is one
-	values   *ids.Window // see CountOtherValues; nil until it is needed
-	replays  *replay.Memory
-	barriers recent.Map[barrierName, replay.Barrier] // see barriers.go
-	sweptAt  time.Time
-	room     int // of enforced, when OnGrowth last had reason to be called
+	mu       sync.Mutex                              // "the lock" in this package; it guards all fields below
+	journal  *journal.IDs                            // nil if ids are not saved in STATE_DIR
+	core     *ids.Table                              // the claims, and the verdicts on the ids in enforced
+	enforced *ids.Memory                             // the ids of enforced rules
+	observed *ids.Memory                             // the ids of rules that only observe; nil until there is one
+	values   *ids.Window                             // the first values of record keys, for CountOtherValues; nil until then
+	replays  *replay.Memory                          // decides which repeats are stored again
+	barriers recent.Map[barrierName, replay.Barrier] // with the newest changes of this process
+	sweptAt  time.Time                               // when Sweep last did its work of each minute
+	room     int                                     // how many ids enforced had room for at the start, or at the last OnGrowth
 
-	order     *ids.Order
-	firstRule map[ids.Producer]*Rule // for each producer that the field order knows
+	order     *ids.Order             // checks the sequence numbers of idempotent clients
+	firstRule map[ids.Producer]*Rule // the rule under which a producer began to write, while the field order knows it
 
-	// indexes has the topics that are read into the memory, by topic id. Those from a STATE_DIR without bookmarks are nil
-	// until then.
+	// indexes says how far the filler has read each topic into the memory. A topic from a STATE_DIR without bookmarks (saved
+	// reading positions) has a nil entry until its reading begins.
 	indexes     map[kafkaid.TopicID]*memoryIndex
-	bookmarks   map[string]journal.Bookmarks // see saveBookmarks
+	bookmarks   map[string]journal.Bookmarks // as last saved, by nameOfBookmarks
 	logEnds     logEnds
 	firstWrites firstwrite.Table
 }
 
-// New loads the ids that the journal holds. It returns nil if no topic ever has a rule.
+// New returns a table with its store opened. For ids in memory, it loads the journal. It returns nil if no topic ever has a rule.
+// It refuses an enforced rule without a journal or a shared store, since a retry would be stored twice after a kill.
 func New(cfg Config) (*Table, error) {
 	if cfg.Rules == nil {
 		return nil, nil
@@ -119,12 +121,13 @@ func New(cfg Config) (*Table, error) {
 	return table, nil
 }
 
-// makeTable makes the table, with room for the given number of ids.
+// makeTable makes the memory for the ids of enforced rules, with room for so many ids, and the core that decides on them. Each
+// rule gets a share of that memory, with its own window.
 func (table *Table) makeTable(room int) {
 	table.enforced = ids.NewMemory(room, table.startedAt)
 	table.room = room
 	table.core = ids.NewTableIn(table.enforced)
-	table.share(table.enforced, false, table.startedAt)
+	table.share(table.enforced, false, table.startedAt) // false: among the rules that enforce, not those that observe
 }
 
 // Close closes the registry and the store. table may be nil.
@@ -139,6 +142,7 @@ func (table *Table) Close() {
 }
 
 // Sweep forgets ids that are older than their window, and producers that have been idle for too long.
+// It also reports a grown memory to OnGrowth. table may be nil.
 // at is the current time. now is the same time on the proxy's coarse clock. Both now and idle are in seconds.
 func (table *Table) Sweep(at time.Time, now, idle uint32) {
 	if table == nil {
@@ -164,7 +168,7 @@ func (table *Table) Sweep(at time.Time, now, idle uint32) {
 	if table.values != nil {
 		table.values.Sweep(at.UnixMilli(), at.Add(-table.Window).UnixMilli())
 	}
-	if now > idle {
+	if now > idle { // otherwise the unsigned difference would wrap around
 		table.order.Sweep(now - idle)
 	}
 }
