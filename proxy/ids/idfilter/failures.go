@@ -14,25 +14,30 @@ import (
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
-// This file gives the parts of a job their results after an error.
+// This file gives the parts of a job their results after an error. One bad part must not fail the others that were joined with
+// it. So those go back to the writer without a result, and come again in a later job. To "halve" a job is to give all its parts
+// back, and let the next job take only half of them.
 
-// refuse gives a part an error of its own.
+// refuse gives one part the error a as its result. The error counts as Oncegate's own, unless the broker has refused the job's
+// records.
 func (j *job) refuse(part *writer.Part, a wire.PartitionResponse) {
 	part.Result = writer.Result{Outcome: core.NotStored, Response: a, IsOwnError: !j.isRefused}
 }
 
-// blame refuses the parts for which refusalOf returns an error, and gives the others back to the writer. An idempotent
-// client's parts keep their order, so only the first can be refused. It reports whether any part is to blame.
+// blame refuses the parts for which refusalOf returns an error, and gives the others back to the writer. It reports whether any
+// part is to blame. An idempotent client's parts must get their results in order, so only its first part can be refused. A later
+// one goes back, too, until it is the first of a job.
 func (j *job) blame(refusalOf func(share) *wire.PartitionResponse) (isAny bool) {
+	keepsOrder := j.batch.Producer.ID >= 0 // the client is idempotent
 	for n, sh := range j.shares() {
-		if j.batch.Producer.ID >= 0 && isAny {
+		if keepsOrder && isAny {
 			break
 		}
 		refusal := refusalOf(sh)
 		switch {
 		case refusal == nil:
-			j.limit++
-		case j.batch.Producer.ID >= 0 && n > 0:
+			j.limit++ // the next job takes this part
+		case keepsOrder && n > 0:
 			isAny = true
 		default:
 			isAny = true
@@ -42,16 +47,18 @@ func (j *job) blame(refusalOf func(share) *wire.PartitionResponse) (isAny bool) 
 	return isAny
 }
 
-// refuseRecords handles a broker's refusal of the batch's records, or of their topic.
+// refuseRecords passes a broker's refusal of the records, or of their topic, to the parts that have caused it. The others go back
+// to the writer. If the response does not show which part is bad, the job is halved.
 func (j *job) refuseRecords(a wire.PartitionResponse) {
 	j.isRefused = true
-	a = a.Renumbered(j.batch.Verdict.Write)
+	a = a.Renumbered(j.batch.Verdict.Write) // the broker has seen only the written records
 	if j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index {
 		a.LogStartOffset = step.UnknownOffset
 	}
 	if j.blameCodec(a) {
 		return
 	}
+	// Lasts says that smaller batches would get the same error.
 	isAboutAll := len(j.w.Parts) == 1 || j.last.Lasts || produceerr.OfCode(a.ErrorCode).Cause == produceerr.Topic
 	if isAboutAll {
 		for _, part := range j.w.Parts {
@@ -59,7 +66,8 @@ func (j *job) refuseRecords(a wire.PartitionResponse) {
 		}
 		return
 	}
-	isAny := a.Details != nil && a.Details.Partition != nil && j.blame(func(sh share) *wire.PartitionResponse {
+	mayNameRecords := a.Details != nil && a.Details.Partition != nil
+	isAny := mayNameRecords && j.blame(func(sh share) *wire.PartitionResponse {
 		own := a.ForRecords(int32(sh.first), int32(sh.end-sh.first))
 		if len(own.Details.Partition.ErrorRecords) == 0 {
 			return nil
@@ -71,8 +79,8 @@ func (j *job) refuseRecords(a wire.PartitionResponse) {
 	}
 }
 
-// blameCodec refuses the parts with the codec of the job's batch, if the error says that the broker lacks it. It reports whether
-// it did. A joined batch has the codec of its first compressed part.
+// blameCodec refuses the parts with the batch's compression codec, if the broker does not take it, and reports whether it did.
+// The others may pass without them. A joined batch has the codec of its first compressed part.
 func (j *job) blameCodec(a wire.PartitionResponse) bool {
 	first := slices.IndexFunc(j.w.Parts, func(part *writer.Part) bool { return part.Codec() != 0 })
 	if first < 0 || !produceerr.RefusesCodec(a.ErrorCode) {
@@ -86,7 +94,8 @@ func (j *job) blameCodec(a wire.PartitionResponse) bool {
 	})
 }
 
-// refuseFinally handles any other error that no client retries. The parts behind the job go on.
+// refuseFinally passes on a broker's error that no retry would mend, and that is not about the records or the topic. Only the
+// job's own parts can get it. The parts behind the job go on, since no retry will come that they could overtake.
 func (j *job) refuseFinally(a wire.PartitionResponse) {
 	if j.last.Outcome == core.NotStored {
 		j.refuseRecords(a)
@@ -100,20 +109,21 @@ func (j *job) refuseFinally(a wire.PartitionResponse) {
 	}
 }
 
-// failureFor gives the job's parts their results after an error. It returns the error for all parts of the partition, if
-// they have to be sent again.
+// failureFor decides what the error that has ended a job means for its parts. Either it returns nil: then each part has its
+// result, or goes back to the writer. Or it returns an error for all waiting parts of the partition. The client then sends them
+// all again, so none overtakes the failed ones.
 func (j *job) failureFor(err error) *wire.PartitionResponse {
-	if err == nil || err == errNewTopic {
+	if err == nil || err == errNewTopic { // the next job reads the ids again
 		return nil
 	}
 	a := j.responseFor(err)
 	m := produceerr.OfCode(a.ErrorCode)
 	switch {
-	case j.ctx.Err() != nil:
-	case err == errRefused && (m.Cause == produceerr.Records || m.Cause == produceerr.Topic):
+	case j.ctx.Err() != nil: // the writer has failed, or the connection has ended
+	case err == errRefused && (m.Cause == produceerr.Records || m.Cause == produceerr.Topic): // the broker has refused the write
 		j.refuseRecords(a)
 		return nil
-	case m.Cause == produceerr.Records && len(j.w.Parts) > 1:
+	case m.Cause == produceerr.Records && len(j.w.Parts) > 1: // Oncegate's own refusal, which names no part
 		j.halve()
 		return nil
 	case m.Cause == produceerr.Records || m.Cause == produceerr.Topic:
@@ -122,7 +132,9 @@ func (j *job) failureFor(err error) *wire.PartitionResponse {
 		}
 		return nil
 	case j.usesAcks0() && m.Cause != produceerr.NotLeader:
-		j.writeUnchecked(err == errRefused && m.Cause == produceerr.LostReplicas && j.progress.IsLast(&j.batch.Verdict))
+		// The leader has all records that had to be written, and only lacks replicas.
+		isAppended := err == errRefused && m.Cause == produceerr.LostReplicas && j.progress.IsLast(&j.batch.Verdict)
+		j.writeUnchecked(isAppended)
 		return nil
 	case err == errRefused && m.BelongsToBatch() && !j.last.AllFailed:
 		j.refuseFinally(a)
@@ -134,33 +146,39 @@ func (j *job) failureFor(err error) *wire.PartitionResponse {
 	return &a
 }
 
-// responseFor returns the response that an error stands for.
+// responseFor returns the response that the client gets for the error that has ended a job. A failed write gets the broker's own
+// response. But a retriable error from another partition would mislead the client about its own, so it becomes REQUEST_TIMED_OUT.
 func (j *job) responseFor(err error) wire.PartitionResponse {
-	isElsewhere := j.batch != nil && j.batch.Verdict.Claim != nil && j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index
+	slotIsElsewhere := j.batch != nil && j.batch.Verdict.Claim != nil && j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index
 	switch a := j.last.Response; {
-	case err == errRefused && (!isElsewhere || produceerr.OfCode(a.ErrorCode).Final()):
+	case err == errRefused && (!slotIsElsewhere || produceerr.OfCode(a.ErrorCode).Final()):
 		return a
-	case err == errRefused, errors.Is(err, context.Canceled): // another partition's error would mislead the client
+	case err == errRefused, errors.Is(err, context.Canceled):
 		return step.Failure(wire.RequestTimedOut)
-	case kafkalog.IsElsewhere(err) && !isElsewhere: // the client has to find the leader
+	case kafkalog.IsElsewhere(err) && !slotIsElsewhere: // the client has to find the leader
 		err = ask.Refusal(wire.NotLeaderOrFollower)
 	}
-	return step.Failure(j.refusalCode(j.codeFor(err, j.w.To.Name), j.w.Parts[0].Header().ProducerID >= 0))
+	hasProducerID := j.w.Parts[0].Header().ProducerID >= 0
+	return step.Failure(j.refusalCode(j.codeFor(err, j.w.To.Name), hasProducerID))
 }
 
-// writeUnchecked handles an error for a client with acks=0, which never retries. The records that are not known to be stored
-// are written without a check, since a duplicate is better than a loss. But if the leader has appended the batch, Kafka alone
-// would promise no more.
+// writeUnchecked has the writer store the parts of a failed job without a check of their ids. It is for a client with acks=0,
+// which never retries: a duplicate is better than a loss. Records that are known to be stored are left out.
+//
+// isAppended says that the leader has the batch, but too few replicas. Nothing is written then, since Kafka alone would promise
+// no more.
 func (j *job) writeUnchecked(isAppended bool) {
 	var stored []bool
-	if j.batch != nil && j.progress.IsVerified() && !j.batch.Rule.HasLetters() { // a repeat may lack its letter
+	// A stored id counts only if the topic is confirmed to be the same. Under a rule with letters, its repeat may still lack one.
+	if j.batch != nil && j.progress.IsVerified() && !j.batch.Rule.HasLetters() {
 		stored = j.cfg.IDs.StoredRecords(j.batch)
 	}
 	for _, part := range j.w.Parts {
 		count := len(idsOf(part).Records)
 		own := stored[:min(count, len(stored))]
 		stored = stored[len(own):]
-		if isAppended || len(own) > 0 && !slices.Contains(own, false) {
+		isAllStored := len(own) > 0 && !slices.Contains(own, false)
+		if isAppended || isAllStored {
 			part.Result = writer.Result{Outcome: core.Stored, Response: step.Failure(wire.None), WrittenAt: step.UnknownOffset}
 			continue
 		}
@@ -172,6 +190,6 @@ func (j *job) writeUnchecked(isAppended bool) {
 		j.report.CountUnchecked(j.w.To.Name, int(part.Header().RecordCount))
 		rest := idsOf(part).Unchecked(part.Batch, int(part.Header().RecordCount))
 		j.chooseReplays(rest)
-		part.Request.Stamps[part.Index].IDs, part.Outcome = rest, core.Unstamped
+		part.Request.Stamps[part.Index].IDs, part.Outcome = rest, core.Unstamped // it is written like a part without a rule
 	}
 }

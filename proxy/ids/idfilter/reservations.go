@@ -9,16 +9,18 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// A job reserves a slot before each lookup, since a shared store claims the new ids with that lookup.
+// This file keeps track of the slots that jobs reserve. A job reserves one before each lookup, since a shared store claims the
+// new ids with that lookup. That job is the slot's "owner".
 
 // reservations are the slots that a job has reserved.
 type reservations struct {
 	all       []ids.Slot
 	hasUnused bool // nothing is claimed for the last one yet, so the next lookup can take it
-	refused   int  // how many the broker has refused; see leaveRefusedSlot
+	refused   int  // how many the job has given up, since the broker has refused their stamps
 }
 
-// slotOwners knows the running jobs of a connection, by the slots that they have reserved. The zero value is empty.
+// slotOwners knows the running jobs of a connection, by the slots that they have reserved. So a job whose ids are pending in such
+// a slot can wait for its owner, instead of writing there, too. The zero value is empty.
 type slotOwners struct {
 	mu     sync.Mutex
 	bySlot map[ids.Slot]*job
@@ -41,21 +43,23 @@ func (o *slotOwners) remove(slots []ids.Slot) {
 	}
 }
 
-// of returns nil if no running job has the slot.
+// of returns the running job that has reserved a slot, or nil.
 func (o *slotOwners) of(slot ids.Slot) *job {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.bySlot[slot]
 }
 
-// reserveSlot makes sure that the batch has a NewSlot for which nothing is claimed.
+// reserveSlot makes sure that batch.NewSlot is an empty slot, for which the next lookup or verdict can claim the new ids. It
+// keeps the last one if nothing is claimed for that yet. A slot also notes where the log has ended, so that a search for it can
+// begin there.
 func (j *job) reserveSlot() error {
 	from, err := j.logEnd()
 	if err != nil || j.slots.hasUnused {
 		return err
 	}
 	stamp, err := j.w.NewSlot()
-	if errors.Is(err, upstream.ErrNoProducerIDs) { // the client's retry is forwarded
+	if errors.Is(err, upstream.ErrNoProducerIDs) { // no slot will come, so the client's retry is forwarded unchanged
 		j.ask.StopStamping(err.Error())
 	}
 	if err != nil {
@@ -72,16 +76,17 @@ func stampOf(slot ids.Slot) core.Stamp {
 	return core.Stamp{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
 }
 
-// releaseSlots is called when the job ends. The writer gets an unused slot back, for its next batch.
+// releaseSlots ends the job's ownership of its slots, so that no further job waits for it. The writer gets an unused slot back
+// for its next batch. Otherwise it could not go on with that producer id in the partition.
 func (j *job) releaseSlots() {
 	j.owners.remove(j.slots.all)
 	if j.slots.hasUnused {
-		j.w.PassSlot(j.w.To.Index, stampOf(j.batch.NewSlot), 0)
+		j.w.PassSlot(j.w.To.Index, stampOf(j.batch.NewSlot), 0) // it holds no records
 	}
 }
 
-// olderOwner returns the job that is about to fill the verdict's slot, if that is an older one of this connection. That happens if
-// the client has sent an id to two partitions. Only the newer job waits, so nobody waits in a circle.
+// olderOwner returns the older job of this connection that is about to fill the verdict's slot, or nil. There is one if the
+// client has sent an id to two partitions. Only the newer job waits, so nobody waits in a circle.
 func (t *jobTurn) olderOwner() *job {
 	slot := t.batch.Verdict.Claim.Slot
 	if slot == t.batch.NewSlot {
@@ -93,11 +98,12 @@ func (t *jobTurn) olderOwner() *job {
 	return nil
 }
 
-// awaitOwner waits for olderOwner, and learns from it what the slot holds. Afterwards the batch needs a new verdict.
+// awaitOwner waits for the older job of this connection that is about to fill the verdict's slot. If that job has filled it, its
+// ids are recorded as stored, which saves this job a write and a read. Afterwards the batch needs a new verdict.
 func (t *jobTurn) awaitOwner() error {
 	batch := t.batch
 	if owner := t.olderOwner(); owner != nil { // it may have ended since the core has asked
-		t.w.LeaveRound()
+		t.w.LeaveRound() // or the owner's write could wait for this job
 		select {
 		case <-owner.done:
 		case <-t.ctx.Done():

@@ -17,18 +17,19 @@ import (
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
-// This file gives each part of a job its result.
+// This file gives each part of a job its result when all records are stored or skipped. A job decides on its parts as one batch,
+// but the client needs a response for each. The file also prepares the parts' receipts, in case the client misses that response.
 
 // results gathers from turn to turn what the job's parts are told in the end.
 type results struct {
-	limit      int                    // see writer.Job.Finish
+	limit      int                    // how many of the parts without a result the next job may join; 0 for no limit
 	last       writer.Result          // of the last write
 	isRefused  bool                   // the broker has refused the batch's records
 	logFields  wire.PartitionResponse // the last success, as the client may see it
 	filled     *filledSlot            // nil unless the last turn has stored its records
-	inSlot     []*writer.Part         // the parts that Receipts knows to be in a slot
-	ownRecords []bool                 // see noteOwnRecords; nil for none
-	counted    idreport.Counted
+	inSlot     []*writer.Part         // the parts that get a receipt if their client misses the response
+	ownRecords []bool                 // for each record: an earlier turn has written it into a slot of this job; nil for none
+	counted    idreport.Counted       // the records that earlier turns have counted as stored
 }
 
 // filledSlot is a slot that holds the records of a job's last turn.
@@ -40,19 +41,20 @@ type filledSlot struct {
 // share is where a part's records lie in the job's batch.
 type share struct {
 	*writer.Part
-	first, end int   // in the batch
-	write      []int // those that the verdict writes
+	first, end int   // the indexes of its records are first to end−1
+	write      []int // the indexes of those that the verdict writes
 	rank       int   // how many records the verdict writes before them
 }
 
-// shares yields the job's parts, in their order.
+// shares yields the job's parts in their order, each with the place of its records in the joined batch. So a result for the whole
+// batch can be divided among the parts.
 func (j *job) shares() iter.Seq2[int, share] {
 	return func(yield func(int, share) bool) {
 		var sh share
 		write := j.batch.Verdict.Write
 		for n, part := range j.w.Parts {
 			sh = share{Part: part, first: sh.end, end: sh.end + int(j.batch.Parts[n]), rank: sh.rank + len(sh.write)}
-			count, _ := slices.BinarySearch(write[sh.rank:], sh.end)
+			count, _ := slices.BinarySearch(write[sh.rank:], sh.end) // write is in ascending order
 			sh.write = write[sh.rank:][:count]
 			if !yield(n, sh) {
 				return
@@ -61,11 +63,15 @@ func (j *job) shares() iter.Seq2[int, share] {
 	}
 }
 
-// enterSlot is called before the last turn's write. Only a receipt can recognise the retry of a value without an id. If the
-// batch has one, all its parts get receipts. Otherwise a tombstone would be stored again, and the values after it, too.
+// enterSlot notes where each part's records will lie in the slot, before the write that completes the job. If the client misses
+// the response, that note becomes a receipt. Only a receipt can recognise the retry of a value without an id.
+//
+// If the batch writes such a value, all its parts get the note. Otherwise a tombstone would be stored again, and the values after
+// it, too.
 func (t *jobTurn) enterSlot() {
 	batch, slot := t.batch, t.batch.Verdict.Claim.Slot
-	if batch.Producer.ID >= 0 || t.usesAcks0() || !t.core.WritesValueWithoutID() {
+	hasProducerID := batch.Producer.ID >= 0 // then its sequence numbers show a retry; with acks=0, there is none
+	if hasProducerID || t.usesAcks0() || !t.core.WritesValueWithoutID() {
 		return
 	}
 	for _, sh := range t.shares() {
@@ -73,7 +79,7 @@ func (t *jobTurn) enterSlot() {
 		if len(sh.write) == 0 {
 			continue
 		}
-		var written []byte
+		var written []byte // nil if all of the part's records are written
 		if len(sh.write) < sh.end-sh.first {
 			var err error
 			if written, err = subsetOf(sh.Batch, isWritten); err != nil {
@@ -87,7 +93,8 @@ func (t *jobTurn) enterSlot() {
 	}
 }
 
-// leaveSlot undoes enterSlot, since the slot does not hold the batch.
+// leaveSlot withdraws the notes that the job's parts lie in a slot, since the slot does not hold the batch. Otherwise they could
+// become receipts for records that are not there.
 func (j *job) leaveSlot() {
 	for _, part := range j.inSlot {
 		j.receipts.OutOfSlot(part)
@@ -95,7 +102,9 @@ func (j *job) leaveSlot() {
 	j.inSlot = nil
 }
 
-// acknowledge gives each part its success. All records are stored.
+// acknowledge gives each part its success, and counts the written and the skipped records. A part that has only repeats gets the
+// offset of its originals. A part with a conflict gets no offset, since another message lies there. All records must be stored or
+// skipped.
 func (t *jobTurn) acknowledge() {
 	table, batch := t.cfg.IDs, t.batch
 	table.Finish(batch)
@@ -113,7 +122,7 @@ func (t *jobTurn) acknowledge() {
 	}
 	offsets, isConflict := batch.PartOffsets(table, writtenAt), t.conflicts()
 	for n, sh := range t.shares() {
-		if isConflict != nil && slices.Contains(isConflict[sh.first:sh.end], true) { // another message lies at that offset
+		if isConflict != nil && slices.Contains(isConflict[sh.first:sh.end], true) {
 			offsets[n] = step.UnknownOffset
 		}
 		r := writer.Result{Outcome: core.Stored, WrittenAt: step.UnknownOffset}
@@ -136,12 +145,14 @@ func (t *jobTurn) acknowledge() {
 	t.report.CountDeleted(batch, isWritten) // only now, since repeatedSuccess may have learnt where the log starts
 }
 
-// conflicts says of each record whether it is skipped although it may differ from the original that the core has named. It returns
-// nil if none is.
+// conflicts reports for each record whether it is skipped although it may differ from the original that the verdict names. The
+// client must not get that original's offset as its own. conflicts returns nil if there is no such record.
 func (j *job) conflicts() (all []bool) {
 	batch := j.batch
 	for r := range batch.Verdict.Repeats() {
-		if !r.Conflicts && !j.progress.IsFlagged(r.Index) && batch.LikenessOf(r.Index) != originals.RepeatOfCopy {
+		isConflict := r.Conflicts || j.progress.IsFlagged(r.Index)
+		repeatsOtherCopy := batch.LikenessOf(r.Index) == originals.RepeatOfCopy // it equals another stored record with its id
+		if !isConflict && !repeatsOtherCopy {
 			continue
 		}
 		if all == nil {
@@ -152,18 +163,22 @@ func (j *job) conflicts() (all []bool) {
 	return all
 }
 
-// repeatedSuccess returns the success for a part whose records were stored before, from an offset on. If the brokers'
-// earlier responses lack one of its fields, it asks the leader. If that fails, the field says "unknown".
+// repeatedSuccess builds the success for a part whose records were all stored before, from an offset on. No broker has answered
+// this part, so the log start offset and the log append time come from earlier responses. If one is missing, it asks the leader,
+// but only once in a turn. A field that stays unknown is −1.
 func (t *jobTurn) repeatedSuccess(offset int64) wire.PartitionResponse {
-	a, at := step.Failure(wire.None), t.partition()
-	a.Details = t.logFields.Details // the throttle time
+	a, at := step.Failure(wire.None), t.partition() // no error, and all fields unknown
+	a.Details = t.logFields.Details                 // the throttle time
 	var lacksStart, lacksTime bool
 	t.client.Topics.WithLog(at, func(l *topics.Log) {
 		a.LogStartOffset = l.Start
-		lacksStart = t.w.To.Version >= step.WithLogStart && (l.Start < 0 || l.StartAt != t.cfg.Clock.Seconds() && !t.progress.HasFinished())
+		// A known start is good for the current second. An older one must do for a retry whose earlier attempt has finished
+		// records after the client had left. A round trip could make that retry too slow again.
+		isStale := l.StartAt != t.cfg.Clock.Seconds() && !t.progress.HasFinished()
+		lacksStart = t.w.To.Version >= step.WithLogStart && (l.Start < 0 || isStale)
 		if l.Clock != topics.CreateTime {
 			a.LogAppendTime = l.TimeOf(offset)
-			lacksTime = a.LogAppendTime < 0 && !l.Hidden && offset >= 0
+			lacksTime = a.LogAppendTime < 0 && !l.Hidden && offset >= 0 // Hidden: the user may not read the log
 		}
 	})
 	if t.hasAskedLog || t.usesAcks0() || t.client.Disconnected.Load() || !lacksStart && !lacksTime {
@@ -184,7 +199,7 @@ func (t *jobTurn) repeatedSuccess(offset int64) wire.PartitionResponse {
 	return a
 }
 
-// subsetOf returns a batch with some records of another.
+// subsetOf returns an encoded batch with those records of raw for whose index keep reports true.
 func subsetOf(raw []byte, keep func(i int) bool) ([]byte, error) {
 	decoded, err := records.Open(raw)
 	if err != nil {

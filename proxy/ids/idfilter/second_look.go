@@ -10,25 +10,33 @@ import (
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 )
 
-// The core compares digests of bytes. This file lets originals.SecondLook correct it, in the three places where that matters: the
-// records that a verdict skips, those that the core would refuse, and those whose slot a rival may have filled.
+// A verdict compares digests of bytes. But other bytes can mean the same, and equal bytes can be another "kind" of message: a
+// header such as event-type names the kind, and no digest covers it. A "second look" reads the original (the stored record with
+// the same id), and compares the two by their meaning. Its result is a Likeness: a repeat, a conflict, or ByDigest if the digest
+// still decides.
+//
+// This file takes that look in the three places where it matters: the records that a verdict skips, those that it would refuse,
+// and those whose slot a rival may have filled.
 
-// lookAtSkipped corrects which of the records that the verdict skips are conflicts.
+// lookAtSkipped compares the records that the verdict skips with their originals by meaning, and corrects which of them are
+// conflicts. Otherwise another kind of message would be dropped as a repeat, and a repeat in other bytes would be flagged.
 func (t *jobTurn) lookAtSkipped() error {
 	batch, v := t.batch, &t.batch.Verdict
-	if batch.Rule == idtable.WithoutIDs || batch.Identity.HasContent() {
+	if batch.Rule == idtable.WithoutIDs || batch.Identity.HasContent() { // no ids, or the content is a part of the id
 		return nil
 	}
 	var pairs []originals.Pair
 	var written map[ids.ID]int
 	for r := range v.Repeats() {
-		// A finished record must not wait for a round trip (see turn.Job.SetFinished). Its first attempt has had its look.
+		// An earlier attempt may have finished the record after the client had left. That attempt has compared it, and another
+		// round trip could make the retry too slow again.
 		isFinished := t.progress.IsFinished(r.Index) && !r.Conflicts
-		if isFinished || batch.LacksID(r.Index) || batch.LikenessOf(r.Index) != originals.ByDigest {
+		isCompared := batch.LikenessOf(r.Index) != originals.ByDigest
+		if isFinished || batch.LacksID(r.Index) || isCompared {
 			continue
 		}
 		p := originals.Pair{Index: r.Index, Original: r.Original, Earlier: originals.NotInBatch}
-		if r.Original.Offset < 0 {
+		if mayBeInBatch := r.Original.Offset < 0; mayBeInBatch { // an original in the same batch has no offset yet
 			if written == nil {
 				written = indexByID(batch.Records, v.Write)
 			}
@@ -44,7 +52,7 @@ func (t *jobTurn) lookAtSkipped() error {
 	for _, p := range pairs {
 		if p.Earlier == originals.NotInBatch {
 			batch.NoteLikeness(p.Index, p.Likeness)
-		} else { // in a later turn, a rival's record may be its original
+		} else { // only for this verdict: in a later turn, a rival's record may be the original
 			v.SetConflict(p.Index, p.Likeness.Conflicts(batch.Records[p.Index].Differs(p.Original)))
 		}
 	}
@@ -54,6 +62,7 @@ func (t *jobTurn) lookAtSkipped() error {
 	return nil
 }
 
+// indexByID maps the id of each record that indexes names to its index in all.
 func indexByID(all []ids.Record, indexes []int) map[ids.ID]int {
 	byID := make(map[ids.ID]int, len(indexes))
 	for _, i := range indexes {
@@ -62,10 +71,9 @@ func indexByID(all []ids.Record, indexes []int) map[ids.ID]int {
 	return byID
 }
 
-// excuseRepeats looks at the records that the core would refuse. A repeat among them takes its original's digest, so that the core
-// sees no difference. If it is stored after all, that digest only costs its own repeats a second look.
-//
-// It reports whether there was such a repeat.
+// excuseRepeats saves true repeats from being rejected as conflicts, and reports whether it found any. It compares each refused
+// record with its original by meaning. One that differs only in its bytes takes the original's digest, so the next verdict sees
+// no difference. If it is stored after all, that digest only costs its own repeats a second look.
 func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 	batch := j.batch
 	var pairs []originals.Pair
@@ -81,7 +89,8 @@ func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 		return false, err
 	}
 	for _, p := range pairs {
-		if r := &batch.Records[p.Index]; !p.Likeness.Conflicts(true) && r.Differs(p.Original) {
+		meansTheSame := !p.Likeness.Conflicts(true) // false if the original could not be read
+		if r := &batch.Records[p.Index]; meansTheSame && r.Differs(p.Original) {
 			r.TakeDigestOf(p.Original)
 			isAny = true
 		}
@@ -89,13 +98,14 @@ func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 	return isAny, nil
 }
 
-// lookAtSlot compares the verdict's records with what their slot holds from an offset on. It reports whether that has another
-// kind of message for one of them.
+// lookAtSlot compares the verdict's records by meaning with what their acknowledged slot holds from an offset on. It reports
+// whether the slot has another message for one of them. A rival has then been first, and this batch's record is a conflict,
+// although its digest may be equal.
 func (t *jobTurn) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
 	batch, v := t.batch, &t.batch.Verdict
 	var pairs []originals.Pair
 	for rank, i := range v.Write {
-		if r := &batch.Records[i]; r.HasLongSum() {
+		if r := &batch.Records[i]; r.HasLongSum() { // its rule must not miss a difference
 			at := r.At(v.Claim.Slot.Partition, ids.OffsetAt(offset, rank))
 			pairs = append(pairs, originals.Pair{Index: i, Original: at, Earlier: originals.NotInBatch})
 		}
@@ -103,7 +113,8 @@ func (t *jobTurn) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
 	if err := t.lookAgain(pairs, nil); err != nil {
 		return false, err
 	}
-	// The next verdict may not find the original again: the rival may have ended the claim without knowing the offsets.
+	// The batch remembers the conflicts, since the next verdict may not find their originals again. The rival may have ended the
+	// claim without knowing the offsets.
 	pairs = slices.DeleteFunc(pairs, func(p originals.Pair) bool { return p.Likeness != originals.Conflict })
 	for _, p := range pairs {
 		batch.NoteLikeness(p.Index, p.Likeness)
@@ -111,7 +122,9 @@ func (t *jobTurn) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
 	return len(pairs) > 0, nil
 }
 
-// lookAgain sets the Likeness of some pairs. It reads the originals for which that is needed. copies may be nil.
+// lookAgain finds out for each pair whether the record means the same as its original, and sets its Likeness. It reads an
+// original from Kafka only if the digests differ, or if the record has a kind header. copies may be nil. It returns all stored
+// records with an id, and a record that equals any of them is a repeat.
 func (j *job) lookAgain(pairs []originals.Pair, copies func(ids.ID) []ids.Place) error {
 	batch := j.batch
 	look := originals.SecondLook{ID: &batch.Identity, Batch: batch.Raw, Records: batch.Records, Copies: copies}

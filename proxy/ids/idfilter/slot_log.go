@@ -17,21 +17,24 @@ import (
 	"github.com/oncegate/oncegate/proxy/writer/resolve"
 )
 
-// This file finds out from the log what a slot holds.
+// This file finds out from the log what a slot holds, when no response of a broker proves it. To "settle" a slot is to record
+// that: the ids in it become stored, and its other ids free. The resolver (dedup/resolver) decides when to write and to read.
 
-// likelyTimestamp returns the probable timestamp of the first attempt for a batch's verdict.
+// likelyTimestamp guesses the timestamp of the batch that was first written into the verdict's slot. The search for the slot
+// tries that place in the log. A wrong guess costs only time.
 func likelyTimestamp(batch *idtable.Batch) time.Time {
-	if claimed := batch.Verdict.Claim.At; batch.OldestTimestamp > claimed { // the retry has new timestamps
+	if claimed := batch.Verdict.Claim.At; batch.OldestTimestamp > claimed { // the retry has new timestamps, so use the claim
 		return time.UnixMilli(claimed).Add(-time.Second)
 	}
 	return time.UnixMilli(batch.OldestTimestamp)
 }
 
-// taskFor returns a resolver's task for the verdict's slot. to is the writer's job for its partition.
+// taskFor returns a resolver's task that can find the verdict's slot in the log, by its stamp. to is the writer's job for the
+// slot's partition. If the goal is to write, the caller must add the means for that.
 func (j *job) taskFor(to *writer.Job, goal resolver.Goal) resolve.Job {
 	batch, slot, log := j.batch, j.batch.Verdict.Claim.Slot, to.Log()
 	mayRead := func(ctx context.Context, offset int64) (bool, error) {
-		if batch.ListsRead {
+		if batch.ListsRead { // the broker has listed READ among the user's rights
 			return true, nil
 		}
 		return log.MayRead(ctx, offset)
@@ -44,20 +47,24 @@ func (j *job) taskFor(to *writer.Job, goal resolver.Goal) resolve.Job {
 	}
 }
 
-// settleByLog records what the log shows about the verdict's slot.
+// settleByLog settles the verdict's slot by what the resolver has read from the log. The ids that lie there become stored, and
+// their records are skipped from now on. The others become free, so that the next turn writes them. If the resolver has found out
+// nothing, settleByLog returns its error.
 func (t *jobTurn) settleByLog(res *resolve.Result) error {
 	table, batch := t.cfg.IDs, t.batch
 	slot := batch.Verdict.Claim.Slot
 	if res.Outcome == resolver.Unknown {
 		return res.Err
 	}
-	if res.Outcome == resolver.Empty || (res.Untouched && table.Slots.IsExpired(batch)) { // records whose window has ended don't count
+	// A slot also counts as empty if its ids' window has ended, and this turn has not written there. The records are new then.
+	if res.Outcome == resolver.Empty || (res.Untouched && table.Slots.IsExpired(batch)) {
 		table.SettleByFingerprints(batch, nil, step.UnknownOffset)
 		return nil
 	}
-	t.foundFull = t.foundFull || t.last.Outcome != core.Stored
+	t.foundFull = t.foundFull || t.last.Outcome != core.Stored // without a success, another write has filled the slot
 	h, _ := wire.PeekBatch(res.Held)
-	// If Kafka has no idempotence, Oncegate checks the sequence numbers itself, and does not see what others have written.
+	// The writer may go on after this batch, but not if Kafka has no idempotence. Oncegate then checks the sequence numbers
+	// itself, and does not see what others have written.
 	if !t.cfg.Dialer.Emulates() {
 		t.w.PassSlot(slot.Partition, stampOf(slot), h.LastOffsetDelta+1)
 	}
@@ -67,10 +74,10 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 	switch {
 	case err != nil:
 		return err
-	case t.core.Recognise(got.Records):
-		t.logFields = step.Failure(wire.None)
+	case t.core.Recognise(got.Records): // the job's own records; another turn would store those without an id again
+		t.logFields = step.Failure(wire.None) // a success whose fields are unknown
 		t.settleWritten(res.Offset)
-	case got.Whole:
+	case got.Whole: // compaction has removed nothing
 		table.SettleWholeSlot(batch, got.Records, res.Offset)
 	default:
 		table.SettleCompactedSlot(batch, got.Records, int(h.LastOffsetDelta)+1, res.Offset)
@@ -81,14 +88,16 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 	return nil
 }
 
-// mayBeForgotten reports whether the brokers may have forgotten the producer id of a claim's slot. They remember it for
-// a day, counted from the timestamps of its records. After that, they would fill the slot again. If Kafka has no
-// idempotence, it also matters whether Oncegate still remembers the producer id.
+// mayBeForgotten reports whether the brokers may have forgotten the producer id of a claim's slot. They would then fill the slot
+// a second time, so such a slot is read before it is written. If Kafka has no idempotence, Oncegate itself must remember the
+// producer id.
 //
-// Brokers are trusted for half of that day. An older slot is read before it is written. Its age counts from its claim, or
-// from the records' timestamps if these are older. A retry with a new timestamp hides the age of its first attempt.
+// Brokers remember it for a day, counted from the timestamps of its records. They are trusted for half of that day. The slot's
+// age counts from its claim, or from the records' timestamps if these are older. A retry with a new timestamp hides the age of
+// its first attempt.
 func (s *Step) mayBeForgotten(batch *idtable.Batch, c *ids.Claim) bool {
-	return time.Since(time.UnixMilli(min(c.At, batch.OldestTimestamp))) > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
+	age := time.Since(time.UnixMilli(min(c.At, batch.OldestTimestamp)))
+	return age > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
 }
 
 func fingerprintsOf(all []ids.Record) []uint64 {

@@ -10,14 +10,16 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/originals"
 )
 
-// This file has the second half of a turn. It carries out the steps of dedup/turn, and decides nothing.
+// This file has the second half of a turn. It carries out the steps that the core (dedup/turn) asks for, and decides nothing. A
+// part that "goes back to the writer" has no result yet, and comes again in a later job.
 
 // extraTurns is how many turns a batch may take, besides two for each of its records.
 const extraTurns = 200
 
 var errNoProgress = errors.New("the turns of a batch do not end")
 
-// takeTurns decides on the job's batch. Unless it fails, each part then has its result, or goes back to the writer.
+// takeTurns takes turns until each part has its result, or goes back to the writer. Their number is limited, so that a job can't
+// block its partition for ever.
 func (j *job) takeTurns() error {
 	for range 2*len(j.batch.Records) + extraTurns {
 		isJobOver, err := j.takeTurn()
@@ -28,7 +30,8 @@ func (j *job) takeTurns() error {
 	return errNoProgress
 }
 
-// takeTurn ends each turn that it has got, so no path can forget the store.
+// takeTurn gets a verdict, and carries it out. It always tells the store how the turn has ended, or unwritten ids would stay
+// pending.
 func (j *job) takeTurn() (isJobOver bool, err error) {
 	if err = j.openTurn(); err == nil {
 		isJobOver, err = j.turn.run()
@@ -40,17 +43,17 @@ func (j *job) takeTurn() (isJobOver bool, err error) {
 	return isJobOver, err
 }
 
-// jobTurn is the current turn of a job. Its verdict is that of the job's batch. It implements turn.Facts.
+// jobTurn is the current turn of a job. Its verdict is batch.Verdict. It also answers the core's questions (turn.Facts).
 type jobTurn struct {
 	*job
 	core turn.Turn
 
 	foundFull      bool // the slot was full before this turn's write
-	hasRivalsOrder bool // see mayHaveRivalsOrder
-	hasAskedLog    bool // see repeatedSuccess
+	hasRivalsOrder bool // the slot may hold a rival's batch with the same ids in another order
+	hasAskedLog    bool // the leader was asked for the log start offset or the log append time
 }
 
-// run carries out the turn's steps, until one of them ends it.
+// run carries out the core's steps, until one of them ends the turn or fails. isJobOver is false if another turn must follow.
 func (t *jobTurn) run() (isJobOver bool, err error) {
 	for err == nil {
 		switch step := t.core.Next(); step.Kind {
@@ -76,6 +79,7 @@ func (t *jobTurn) run() (isJobOver bool, err error) {
 			return t.finish(step)
 		}
 	}
+	// A conflict without a letter would be lost. But a client with acks=0 would not see a rejection.
 	if conflicts, isRefusal := errors.AsType[conflictsNotKept](err); isRefusal && !t.usesAcks0() {
 		t.rejectConflicts(conflicts, " (Oncegate can't keep it in "+t.batch.Rule.DeadLetterFor(t.batch.Topic)+")")
 		return true, nil
@@ -83,14 +87,14 @@ func (t *jobTurn) run() (isJobOver bool, err error) {
 	return false, err
 }
 
-// finish carries out the step that ends a turn.
+// finish carries out the step that ends a turn. That ends the job, too, or prepares another turn.
 func (t *jobTurn) finish(step turn.Step) (isJobOver bool, err error) {
 	switch step.Kind {
 	case turn.Acknowledge:
 		t.acknowledge()
 		return true, nil
 	case turn.Split:
-		t.limit = step.Parts
+		t.limit = step.Parts // the next job takes only so many
 		return true, nil
 	case turn.Reject:
 		t.rejectConflicts(step.Records, ", or its original can't be read any more (conflict=reject)")
@@ -110,7 +114,8 @@ func (t *jobTurn) finish(step turn.Step) (isJobOver bool, err error) {
 	panic("idfilter: the step does not end a turn")
 }
 
-// submit gets the verdict on a batch with stored ids. It reads the originals whose entries have the digests of another rule.
+// submit gets the verdict on a batch of which some ids are stored. If another rule has stored an id, its digests can't tell a
+// repeat from a conflict. submit then reads that original from Kafka first.
 func (t *jobTurn) submit() error {
 	err := t.supplyOriginals(func() []originals.Original { return t.cfg.IDs.SubmitIfCompared(t.batch, t.mayBeForgotten) })
 	if err == nil {
@@ -119,32 +124,38 @@ func (t *jobTurn) submit() error {
 	return err
 }
 
-// takeVerdict is called once the table has given the batch its verdict.
+// takeVerdict passes the batch's new verdict to the core. If it names the job's reserved slot, that must never get other records,
+// since Kafka stores only the first batch in a slot.
 func (t *jobTurn) takeVerdict() {
 	v := &t.batch.Verdict
 	t.core.SetVerdict(v)
-	if v.Claim != nil && v.Claim.Slot == t.batch.NewSlot { // a slot that a verdict has named must never get other records
+	if v.Claim != nil && v.Claim.Slot == t.batch.NewSlot {
 		t.slots.hasUnused = false
 	}
 }
 
-// tellStore tells the store how the turn has ended, unless that is done. It reports whether the slot's ids have become free.
+// tellStore tells the store how the turn has ended, so that it can free ids that surely were not stored. It reports whether the
+// slot's ids are now free. A second call does nothing.
 func (t *jobTurn) tellStore() (isFree bool) {
 	return t.cfg.IDs.Slots.Tell(t.client.Ctx, t.batch, t.core.End())
 }
 
-// askAboutRivals can take a round trip, so the core keeps the answer until the next write.
+// askAboutRivals asks the store whether a rival may have written into the slot. If so, a success does not prove whose records are
+// stored. Asking can take a round trip, so the core keeps the answer until the next write.
 func (t *jobTurn) askAboutRivals() {
 	if !t.core.KnowsRivals() {
 		t.core.SetRivals(t.cfg.IDs.Rivals.Ask(t.client.Ctx, t.batch))
 	}
 }
 
-// avoidSlot closes the verdict's slot, waits for its writer, or gives it up. Its records must not be written yet, so it gets no
-// fence. So if its writer has only paused, these records can still land after newer ones.
+// avoidSlot ends a turn without a write, since the verdict's records would overtake an earlier record that has no id. It closes
+// their slot, waits for the batch that has claimed it, or gives it up.
+//
+// It does not fence the slot (fill it with one record), since no record may be written yet. So if the other batch has only
+// paused, its records can still land after newer ones.
 func (t *jobTurn) avoidSlot() error {
 	t.fallback.NeedsLookup = false
-	err := t.fallback.Run(t.ctx, &t.login, t.batch, resolver.NotShown)
+	err := t.fallback.Run(t.ctx, &t.login, t.batch, resolver.NotShown) // this reason never leads to a fence
 	t.cfg.IDs.Lookups.NextTurn(t.batch, t.fallback.NeedsLookup)
 	return err
 }
@@ -160,16 +171,26 @@ func (t *jobTurn) noteOwnRecords() {
 		t.ownRecords = make([]bool, len(batch.Records))
 	}
 	for _, i := range batch.Verdict.Write {
-		t.ownRecords[i] = !t.cfg.IDs.RepeatOf(batch, i).Conflicts // then a rival was first
+		t.ownRecords[i] = !t.cfg.IDs.RepeatOf(batch, i).Conflicts // a conflict means that a rival was first
 	}
 }
 
-func (t *jobTurn) OwnsSlot() bool       { return t.cfg.IDs.Rivals.OwnsSlot(t.batch) }
-func (t *jobTurn) Rivalry() ids.Rivalry { return t.cfg.IDs.Rivals.Known(t.batch) }
-func (t *jobTurn) Stored() []bool       { return t.cfg.IDs.StoredRecords(t.batch) }
-func (t *jobTurn) MayHaveLost() bool    { return t.cfg.IDs.MayHaveLost(t.batch) }
-func (t *jobTurn) HasOlderOwner() bool  { return t.olderOwner() != nil }
+// OwnsSlot reports whether the batch has claimed the verdict's slot itself, at its last lookup. Otherwise it is a rival there.
+func (t *jobTurn) OwnsSlot() bool { return t.cfg.IDs.Rivals.OwnsSlot(t.batch) }
 
+// Rivalry returns what this process knows of other writes into the verdict's slot, without a round trip.
+func (t *jobTurn) Rivalry() ids.Rivalry { return t.cfg.IDs.Rivals.Known(t.batch) }
+
+// Stored reports for each record of the batch whether its id is known to be stored by now. It may return nil for none.
+func (t *jobTurn) Stored() []bool { return t.cfg.IDs.StoredRecords(t.batch) }
+
+// MayHaveLost reports whether Kafka may have lost messages whose ids are still known. A repeat may then need a letter.
+func (t *jobTurn) MayHaveLost() bool { return t.cfg.IDs.MayHaveLost(t.batch) }
+
+// HasOlderOwner reports whether an older job of this connection is about to fill the verdict's slot.
+func (t *jobTurn) HasOlderOwner() bool { return t.olderOwner() != nil }
+
+// HasReserved reports whether this job has reserved the verdict's slot, in any turn. Otherwise another job has.
 func (t *jobTurn) HasReserved() bool {
 	c := t.batch.Verdict.Claim
 	return c == t.batch.NewClaim || slices.Contains(t.slots.all, c.Slot)

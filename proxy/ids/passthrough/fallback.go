@@ -12,33 +12,34 @@ import (
 	"github.com/oncegate/oncegate/proxy/report/notices"
 )
 
-// The resolver can't find out what a slot holds if another broker leads its partition, or if the user may not read
-// the topic. Then Oncegate tries two things, in this order:
+// This file handles a slot whose content Oncegate can't find out, since another broker leads its partition, or since the user
+// may not read the topic. Oncegate then tries two things, in this order:
 //
 //  1. It closes the slot. That works if nobody writes into the slot, which is then empty.
 //  2. It waits a little, since the batch that has claimed the slot may be about to get its response.
 //
-// If both fail, the records are stored again, and counted. A duplicate is better than a loss.
+// If both fail, it abandons the slot: the records are stored again, and counted. A duplicate is better than a loss.
 //
 // But a delayed first attempt could then fill the slot after newer values. So Oncegate first fences the slot: it writes
 // one record there. If the slot was empty, that record is stored twice.
 
 // Fallback handles the slots of one batch that can't be reached or read.
 type Fallback struct {
-	// NeedsLookup is set after a turn if the batch's ids have to be looked up again.
+	// NeedsLookup is set if the turn has waited. Another batch may have stored or freed the ids, so they are looked up again.
 	NeedsLookup bool
 
 	pauses  backoff.Pauses
 	began   time.Time // when the batch first waited
-	toFence ids.Slot
+	toFence ids.Slot  // the slot that the next turn fences
 }
 
 // claimTimeout is how long Oncegate waits for the response to the batch that has made a claim. It counts from the
 // claim.
 const claimTimeout = time.Second
 
-// Run closes the slot of a batch's verdict, waits for it, abandons it, or lets the next turn fence it. The batch must not
-// have written into the slot. Afterwards the batch needs a new verdict.
+// Run lets a batch go on although nobody can tell what its verdict's slot holds. It takes the first way that is open: it closes
+// the slot, waits a moment, lets the next turn fence the slot, or abandons it. The batch must not have written into the slot.
+// Afterwards it needs a new verdict.
 func (f *Fallback) Run(ctx context.Context, l *Login, batch *idtable.Batch, why resolver.Why) error {
 	closed, err := l.table.CloseIfEmpty(ctx, batch)
 	if closed || err != nil {
@@ -46,10 +47,11 @@ func (f *Fallback) Run(ctx context.Context, l *Login, batch *idtable.Batch, why 
 	}
 	f.NeedsLookup = f.wait(ctx, time.UnixMilli(batch.Verdict.Claim.At))
 	slot := batch.Verdict.Claim.Slot
+	// A fence is a write, so the slot must be in the batch's own partition, with only the right to read missing.
 	canFence := why == resolver.Unreadable && slot.Partition == batch.Producer.Partition
 	switch {
-	case f.NeedsLookup, ctx.Err() != nil:
-	case canFence && l.table.MayGetOldValue(batch, batch.Raw):
+	case f.NeedsLookup, ctx.Err() != nil: // it has waited, so the next turn looks again; or the job has ended
+	case canFence && l.table.MayGetOldValue(batch, batch.Raw): // a delayed write could replace a newer value of a record key
 		f.toFence = slot
 	default:
 		f.Abandon(l, batch, why)
@@ -57,29 +59,32 @@ func (f *Fallback) Run(ctx context.Context, l *Login, batch *idtable.Batch, why 
 	return ctx.Err()
 }
 
-// MustFence reports whether the slot of a batch's verdict has to be fenced, and then abandoned.
+// MustFence reports whether this turn must write just one record into the verdict's slot, and then abandon it. That keeps a
+// delayed first attempt from landing after newer values. A Sure verdict needs no fence, since the success of its normal write
+// proves what is stored.
 func (f *Fallback) MustFence(batch *idtable.Batch) bool {
 	return !batch.Verdict.Sure && batch.Verdict.Claim.Slot == f.toFence
 }
 
-// wait pauses if a claim is recent, and reports whether it did. The first pause does not depend on the claim's time,
-// which may come from another machine's clock.
+// wait pauses so that the batch that has claimed a slot can get its response, and reports whether it did. It stops doing so
+// claimTimeout after the claim. The first call always pauses, since the claim's time may come from another machine's clock.
 func (f *Fallback) wait(ctx context.Context, claimed time.Time) bool {
 	if f.began.IsZero() {
 		f.began = time.Now()
 		return f.pauses.Wait(ctx, time.Time{})
 	}
-	if claimed.After(f.began) {
+	if claimed.After(f.began) { // a clock that is ahead must not make the wait longer
 		claimed = f.began
 	}
 	until := claimed.Add(claimTimeout)
 	if deadline, ok := ctx.Deadline(); ok && deadline.Before(until.Add(claimTimeout)) { // storing takes time, too
-		until = f.began
+		until = f.began // that is in the past, so there is no pause
 	}
 	return f.pauses.Wait(ctx, until)
 }
 
-// Abandon lets the records of a batch's verdict be stored again, and gives a notice that says why.
+// Abandon gives up the verdict's slot, so that the next turn stores its records in a new one. They may then be stored twice. So
+// it counts them as unchecked, and gives a notice that says why.
 func (f *Fallback) Abandon(l *Login, batch *idtable.Batch, why resolver.Why) {
 	n := l.table.Abandon(batch)
 	if n > 0 {
