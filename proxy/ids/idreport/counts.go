@@ -10,19 +10,22 @@ import (
 	"github.com/oncegate/oncegate/proxy/report/notices"
 )
 
-// CountSkipped counts the records of a batch that are not written, and gives the notices about them.
+// This file counts the repeats that a rule has skipped, or would skip if it were enforced. A conflict is one with other content.
+
+// CountSkipped counts the skipped records and the conflicts of an acknowledged batch. It warns if a skipped record may have been
+// a new message, since its client sees only a success. written says of each record whether it was written.
 func (rep *Reporter) CountSkipped(batch *idtable.Batch, written []bool) {
-	n := 0
+	skipped := 0
 	for _, isWritten := range written {
 		if !isWritten {
-			n++
+			skipped++
 		}
 	}
-	rep.cfg.Stats.IDsLeftOut.Add(uint64(n))
-	if n > 0 {
+	rep.cfg.Stats.IDsLeftOut.Add(uint64(skipped))
+	if skipped > 0 {
 		rep.noticeUnknownPolicy(batch)
 	}
-	if n > 0 && batch.Rule != idtable.WithoutIDs {
+	if skipped > 0 && batch.Rule != idtable.WithoutIDs { // without ids, only retries are skipped
 		rep.checkSkipped(batch, written)
 	}
 	conflicts := batch.Verdict.Changed
@@ -36,7 +39,8 @@ func (rep *Reporter) CountSkipped(batch *idtable.Batch, written []bool) {
 	}
 }
 
-// CountObserved counts the records of a batch whose rule only observes. The batch is stored at offset.
+// CountObserved counts the repeats in a batch whose rule only observes, and gives the notices about them. So the user sees what
+// the rule would skip before enforcing it. The broker has already stored the whole batch, at offset.
 func (rep *Reporter) CountObserved(part *wire.ProducePartition, raw []byte, rule *idtable.Rule, offset int64) {
 	if part.Batch.Transactional() { // an enforced rule would not check this batch either
 		rep.SkipRule(part, notice.ClientInTransaction)
@@ -78,10 +82,10 @@ func (rep *Reporter) CountObserved(part *wire.ProducePartition, raw []byte, rule
 	}
 }
 
-// countOtherValues counts the records of a stored batch whose record key had another value before.
-// They are new messages. But then the record key is not an id, and the user should know.
+// countOtherValues counts the written records whose record key had another value before, under the rule "key". They are stored
+// as new messages. But then the record key is not an id, so the user gets a notice.
 func (rep *Reporter) countOtherValues(batch *idtable.Batch) {
-	if batch.ValueDigests == nil {
+	if batch.ValueDigests == nil { // another kind of rule
 		return
 	}
 	n := rep.cfg.IDs.CountOtherValues(batch)

@@ -1,5 +1,9 @@
 // Package idreport counts what a rule has done, and gives its notices: for the metrics, the status page and the log. It decides
 // nothing.
+//
+// A notice is a warning for the user, in the log and on the status page. An equal notice is given only once, so a caller may
+// raise it for each batch. A conflict is a record whose id is known with other content. A rule that observes skips nothing, and
+// only counts.
 package idreport
 
 import (
@@ -28,7 +32,7 @@ type Config struct {
 	loggedRejected      notices.Once // by topic
 	registry            registryFailures
 	comparisons         sync.Map      // a *comparedSoFar for each comparison
-	acknowledgedBatches stats.Counted // of idempotent producers; see noteSequences
+	acknowledgedBatches stats.Counted // the last batches of idempotent producers, to recognise their retries
 }
 
 // Reporter reports on the batches of one connection. It is safe for concurrent use.
@@ -40,7 +44,7 @@ type Reporter struct {
 // New returns the reporter for a client.
 func New(cfg *Config, client *step.Client) Reporter { return Reporter{cfg, client} }
 
-// NoticeTopic gives a notice about a topic, whichever client has met its cause.
+// NoticeTopic gives a notice about a topic. It names no client, so it is given once for all of them.
 func (rep *Reporter) NoticeTopic(topic string, why *notice.Kind) {
 	rep.client.Notice(notices.Notice{Kind: why, Topic: topic})
 }
@@ -55,14 +59,16 @@ func (rep *Reporter) NoticeLetters(batch *idtable.Batch, why *notice.Kind) {
 	rep.client.Notice(notices.Notice{Kind: why, Topic: batch.Topic, Detail: batch.Rule.DeadLetterFor(batch.Topic)})
 }
 
-// LogRejection says why a rule has rejected some records, the first time for each topic.
+// LogRejection logs why a rule has rejected some records. It does so only the first time for each topic, so that a client can't
+// flood the log.
 func (rep *Reporter) LogRejection(topic string, count int, why string) {
 	if isFirst := rep.cfg.loggedRejected.ForName(topic); isFirst {
 		notice.RuleRefuses.Log(rep.client.Log(), zap.String("topic", topic), zap.Int("records", count), zap.String("why", why))
 	}
 }
 
-// CountForwarded counts the records of a round that are stored unchecked, since the store is down.
+// CountForwarded counts the records that are stored without a check of their ids because the shared store is down, and warns
+// for their topics. round has the batches that were looked up together, and count is the number of such records in all.
 func (rep *Reporter) CountForwarded(round []*idtable.Batch, count int) {
 	if count == 0 {
 		return
@@ -73,15 +79,16 @@ func (rep *Reporter) CountForwarded(round []*idtable.Batch, count int) {
 	}
 }
 
-// CountNotStamped counts a batch that is stored without its rule, since its producer's earlier batches are not all stored.
+// CountNotStamped counts the records of a batch that bypasses its topic's new rule, as records without an id. That happens until
+// all earlier batches of its idempotent producer are stored. Until then, only the broker can refuse a batch that leaves a gap.
 func (rep *Reporter) CountNotStamped(part *wire.ProducePartition) {
 	rep.cfg.Stats.WithoutID.Add(uint64(max(0, part.Batch.RecordCount)))
 }
 
-// conflictAdvice returns the next step for the conflicts of a rule. Oncegate keeps only a digest of the original, so it
-// can't tell a new time from another message.
+// conflictAdvice returns what the user can do about the conflicts of a rule. The advice covers a true repeat with a new time as
+// well as another message. Oncegate keeps only a digest of the original, so it can't tell the two apart.
 //
-// It is called for each batch with conflicts, so each result is a constant.
+// Each result is a constant, so that a batch with conflicts causes no allocation.
 func conflictAdvice(rule *idtable.Rule) string {
 	const (
 		addOption     = "if they are repeats that only have a new time, name it with ignore=, or the other fields with compare="
@@ -111,7 +118,7 @@ func conflictAdvice(rule *idtable.Rule) string {
 
 const correctRuleAdvice = "; or correct the rule with 'oncegate check kafka' or 'oncegate audit --suggest'"
 
-// remedyFor returns advice about records that have no id.
+// remedyFor returns what the user can do about records that have no id for this reason.
 func remedyFor(why identity.Why) string {
 	if remedy := why.Remedy(); remedy != "" {
 		return remedy
@@ -131,8 +138,8 @@ func remedyFor(why identity.Why) string {
 	return "give that part a value in every message" + correctRuleAdvice
 }
 
-// NoticeRule gives a notice about the rule of a topic. An error is about the whole topic. Any other
-// is given once for each client.
+// NoticeRule gives a notice about the rule of a topic. A notice that is logged as an error concerns the whole topic, and is given
+// once. Any other is given once for each client, so that the user sees which ones are affected.
 func (rep *Reporter) NoticeRule(topic string, why *notice.Kind) {
 	n := notices.Notice{Kind: why, Topic: topic}
 	if why.Logged == notice.AsError {
@@ -142,30 +149,33 @@ func (rep *Reporter) NoticeRule(topic string, why *notice.Kind) {
 	}
 }
 
-// SkipRule counts the records of a batch that is stored without a check of its ids, and gives the notice that says why.
+// SkipRule reports a batch that is stored without its rule, for the reason why. It counts the records as having no id, records
+// that the store lacks their ids, and gives the notice.
 func (rep *Reporter) SkipRule(part *wire.ProducePartition, why *notice.Kind) {
 	rep.cfg.Stats.WithoutID.Add(uint64(max(0, part.Batch.RecordCount)))
 	rep.SaveUnchecked(part.Topic, part.TopicID)
 	rep.NoticeRule(rep.TopicOf(part), why)
 }
 
-// CountUnchecked counts records with acks=0 that are written although their ids can't be checked now.
+// CountUnchecked counts records with acks=0 that are written although their ids can't be checked now, and gives a notice. Their
+// client would not see an error, so a refusal would lose them.
 func (rep *Reporter) CountUnchecked(topic string, count int) {
 	rep.cfg.Stats.IDsUnchecked.Add(uint64(max(0, count)))
 	rep.SaveUnchecked([]byte(topic), kafkaid.NoTopicID)
 	rep.NoticeRule(topic, notice.Acks0Unchecked)
 }
 
-// CountLacking counts the records of a batch that have no id, under an enforced rule.
+// CountLacking counts the records of a batch that have no id under an enforced rule, and gives the notice that says why.
 func (rep *Reporter) CountLacking(part *wire.ProducePartition, batch *idtable.Batch) {
-	if !batch.IsUnreadable {
+	if !batch.IsUnreadable { // such a batch was counted when it could not be read
 		rep.cfg.Stats.WithoutID.Add(uint64(len(batch.WithoutID)))
 		rep.NoticeLacking(part, batch.Rule, batch.WithoutID)
 	}
 }
 
-// NoticeLacking gives a notice that says why records of a batch have no id. It warns if most of the rule's records
-// have none, so it must be called for every batch. Tombstones don't count, since few of them can have an id.
+// NoticeLacking gives a notice that says why records of a batch have no id. If most of the rule's newest records have none, the
+// notice is about the rule. Otherwise it is about this client. To know that share, it must be called for every batch.
+// Tombstones don't count, since few of them can have an id.
 func (rep *Reporter) NoticeLacking(part *wire.ProducePartition, rule *idtable.Rule, lacking []records.Lacking) {
 	var lack identity.Lack
 	without := 0
@@ -174,6 +184,7 @@ func (rep *Reporter) NoticeLacking(part *wire.ProducePartition, rule *idtable.Ru
 			continue
 		}
 		without++
+		// The notice names the last reason, but prefers one for which missing=reject refuses a record.
 		if lacking[i].Why.IsRejected() || !lack.Why.IsRejected() {
 			lack = lacking[i].Lack
 		}
@@ -182,7 +193,7 @@ func (rep *Reporter) NoticeLacking(part *wire.ProducePartition, rule *idtable.Ru
 	detail, mostLackID := rep.cfg.Stats.Rules.Of(rule.Name()).NoteIDs(with, without, stats.Lack{Part: lack.Part, Why: lack.Why.String()})
 	var n notices.Notice
 	switch rejects := rule.Enforced() && rule.RejectMissing && lack.Why.IsRejected(); {
-	case without == 0, rejects && !mostLackID: // the client gets an error
+	case without == 0, rejects && !mostLackID: // a few rejected records need no notice, since their client gets an error
 		return
 	case rejects:
 		n.Kind = notice.RuleRejectsAll
@@ -196,7 +207,8 @@ func (rep *Reporter) NoticeLacking(part *wire.ProducePartition, rule *idtable.Ru
 	rep.client.Notice(n)
 }
 
-// noticeConflicts warns that many records of a rule conflict.
+// noticeConflicts warns that many of a rule's newest records are conflicts, and says what becomes of them. name is the rule's
+// name on the status page.
 func (rep *Reporter) noticeConflicts(topic string, rule *idtable.Rule, name string) {
 	n := notices.Notice{Kind: notice.ConflictsSkipped}
 	if rule.Observe {
@@ -208,16 +220,18 @@ func (rep *Reporter) noticeConflicts(topic string, rule *idtable.Rule, name stri
 	rep.client.Notice(n)
 }
 
-// SaveUnchecked records that a batch is written without a check of its ids.
+// SaveUnchecked records that a batch is written without a check of its ids. The store lacks these ids, so it must no longer
+// report that it has all ids of the topic. A request names a topic by its name or by its id, so either may be empty.
 func (rep *Reporter) SaveUnchecked(topic []byte, topicID kafkaid.TopicID) {
 	if id := rep.client.Topics.ID(topic, topicID); id != kafkaid.NoTopicID {
 		rep.cfg.IDs.SaveUnchecked(id)
 	}
 }
 
-// noticeUnknownPolicy gives a notice if Oncegate does not know whether a batch's topic is compacted, unless the filter has
-// given one. It is called when repeats are skipped.
+// noticeUnknownPolicy warns that repeats were skipped on a topic that may be compacted: the broker does not tell. If it is, a
+// skipped repeat can leave an old value as the last one of its record key.
 func (rep *Reporter) noticeUnknownPolicy(batch *idtable.Batch) {
+	// SkipsCompacted is true for an id of only record key or content. For such a rule, package idfilter gives a notice itself.
 	if rep.cfg.IsPolicyUnknown(batch.TopicID) && batch.Rule.DependsOnPolicy() && !batch.Identity.SkipsCompacted() {
 		rep.client.Notice(notices.Notice{Kind: notice.PolicyUnknown, Topic: batch.Topic})
 	}

@@ -9,15 +9,20 @@ import (
 	"github.com/oncegate/oncegate/proxy/report/notices"
 )
 
-// NoticeStoredAgain says why some of a batch's repeats are stored again.
+// This file reports replays: repeats that are stored again on purpose, so that their record key keeps the right last value.
+
+// NoticeStoredAgain gives a notice for each reason why a batch's repeats are stored again. It explains the duplicates to the
+// user.
 func (rep *Reporter) NoticeStoredAgain(batch *idtable.Batch, causes []replay.Cause) {
 	for _, cause := range slices.Compact(causes) {
-		if batch.Rule.Precaution == idtable.PrecautionOn && cause != replay.AfterTombstone { // the user has asked for it
+		// With precaution=on, the user has asked for replays. One after a tombstone happens without that option, too.
+		if batch.Rule.Precaution == idtable.PrecautionOn && cause != replay.AfterTombstone {
 			continue
 		}
 		n := notices.Notice{Kind: storedAgainNotices[cause], Topic: batch.Topic}
 		if cause == replay.AfterTombstone && rep.cfg.IsPolicyUnknown(batch.TopicID) {
-			n.Remedy = "if the topic is not compacted, give the user DESCRIBE_CONFIGS on it, and restart Oncegate; otherwise put the id into a header, in tombstones too"
+			n.Remedy = "if the topic is not compacted, give the user DESCRIBE_CONFIGS on it, and restart Oncegate; " +
+				"otherwise put the id into a header, in tombstones too"
 		}
 		rep.client.Notice(n)
 	}

@@ -17,9 +17,15 @@ import (
 	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
-// This file looks for signs that a skipped message was meant. It decides nothing.
+// This file looks for signs that a skipped record was a new message, and warns the user. Its client has got a success, so nobody
+// would notice the loss otherwise. It decides nothing.
+//
+// A conflict differs in content from its original. A retry counter is a header that
+// counts attempts: a consumer may send a message again on purpose, and change only that header.
 
-// checkSkipped looks at the records of an acknowledged batch that were not written.
+// checkSkipped looks for new messages among the skipped records of an acknowledged batch. It offers them to the status page for a
+// comparison. It warns of those that could not be compared, or that have a retry counter. written says of each record whether it
+// was written.
 func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	var hasRepeats, hasUncompared bool
 	for r := range batch.Verdict.Repeats() {
@@ -30,7 +36,7 @@ func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	}
 	skipped := func(yield func(ids.Repeat) bool) {
 		for r := range batch.Verdict.Repeats() {
-			if r.Original.Offset < 0 { // the original may be in this batch, whose offset is known now
+			if isOffsetUnknown := r.Original.Offset < 0; isOffsetUnknown { // it may lie in this batch, which is stored now
 				r.Original = rep.cfg.IDs.RepeatOf(batch, r.Index).Original
 			}
 			if !written[r.Index] && !yield(r) {
@@ -41,10 +47,10 @@ func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	if hasRepeats {
 		rep.sample(&batch.Origin, batch.Raw, skipped, false)
 	}
-	if batch.Verdict.Changed > 0 {
+	if hasConflicts := batch.Verdict.Changed > 0; hasConflicts {
 		rep.sample(&batch.Origin, batch.Raw, skipped, true)
 	}
-	if hasUncompared && !batch.Rule.KeepsConflicts { // otherwise they are open conflicts
+	if hasUncompared && !batch.Rule.KeepsConflicts { // otherwise dead letters keep them, as conflicts for the user to decide
 		rep.client.Notice(notices.Notice{Kind: notice.RepeatUncompared, Topic: batch.Topic})
 	}
 	counters := slices.DeleteFunc(slices.Clone(batch.RetryCounters), func(c records.Counter) bool { return written[c.Record] })
@@ -57,16 +63,18 @@ func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	}
 }
 
-// CountDeleted counts the skipped records whose originals lie before the start of their logs, as far as that is known.
+// CountDeleted counts the skipped repeats whose originals Kafka has deleted, and gives a notice. The topic then holds no copy of
+// such a message. It asks no broker, and uses the log start offsets that are known already.
 func (rep *Reporter) CountDeleted(batch *idtable.Batch, written []bool) {
 	var deleted int32
-	var start int64
-	at := topics.Partition{Topic: batch.Producer.Topic, Index: -1}
+	var start int64                                                // the partition's log start offset; −1 if not known
+	at := topics.Partition{Topic: batch.Producer.Topic, Index: -1} // no partition yet
 	for r := range batch.Verdict.Repeats() {
-		if written[r.Index] || r.Conflicts || r.Original.Offset < 0 {
+		isOffsetUnknown := r.Original.Offset < 0
+		if written[r.Index] || r.Conflicts || isOffsetUnknown {
 			continue
 		}
-		if r.Original.Partition != at.Index {
+		if r.Original.Partition != at.Index { // the lookup takes a lock, so it is not repeated for the same partition
 			at.Index = r.Original.Partition
 			rep.client.Topics.WithLog(at, func(l *topics.Log) { start = l.Start })
 		}
@@ -79,7 +87,8 @@ func (rep *Reporter) CountDeleted(batch *idtable.Batch, written []bool) {
 	}
 }
 
-// checkObserved is checkSkipped for a rule that only observes. raw and decoded are the same batch.
+// checkObserved looks for new messages among the repeats that a rule has only observed, since enforcing it would skip them.
+// It offers them to the status page for a comparison, and warns of retry counters. raw and decoded are the same batch.
 func (rep *Reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *records.Batch, id *records.Identity, repeats []ids.Repeat) {
 	for _, conflicts := range []bool{false, true} {
 		if slices.ContainsFunc(repeats, func(r ids.Repeat) bool { return r.Conflicts == conflicts }) {
@@ -92,7 +101,8 @@ func (rep *Reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *reco
 	}))
 }
 
-// sample offers a batch's conflicts, or its other repeats, to the status page. That finds out how they differ.
+// sample offers a batch to the status page, which later compares the skipped records with their originals, and shows how they
+// differ. It offers the conflicts if conflicts is true, and otherwise the other repeats.
 func (rep *Reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[ids.Repeat], conflicts bool) {
 	to := &rep.client.Counts().RepeatSamples
 	if conflicts {
@@ -111,11 +121,13 @@ func (rep *Reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[ids
 	})
 }
 
-// noticeCounters gives a notice about the headers that look like retry counters, on records whose ids are stored already.
+// noticeCounters warns that records with a known id have a header that looks like a retry counter. Such a record may be a new
+// delivery, which the rule skips unless the header is part of the id.
 func (rep *Reporter) noticeCounters(batch *records.Batch, id *records.Identity, counters []records.Counter) {
 	var rec identity.Record
 	var last []identity.Header
 	for _, c := range counters {
+		// A record with the same header names as the previous one is left out, since one notice is enough for both.
 		if !batch.Record(c.Record, &rec) || slices.EqualFunc(rec.Headers, last, haveOneName) {
 			continue
 		}
@@ -133,8 +145,8 @@ const noCounterAdvice = "a time or a random id must not be part of the id; unles
 
 func haveOneName(a, b identity.Header) bool { return string(a.Name) == string(b.Name) }
 
-// candidateHeaders returns the headers that a user might add to a record's id. A time, a trace or a random id is none of them:
-// with it, each true repeat would be stored.
+// candidateHeaders returns the headers that a user might add to a record's id: its first retry counter, and the sorted names of
+// the others. It leaves out times, traces and random ids. With one of them in the id, each true repeat would be stored.
 func candidateHeaders(rec *identity.Record, id *records.Identity) (counter string, others []string) {
 	for _, h := range rec.Headers {
 		switch name := string(h.Name); {
@@ -149,7 +161,8 @@ func candidateHeaders(rec *identity.Record, id *records.Identity) (counter strin
 	return counter, slices.Compact(others)
 }
 
-// counterAdvice names a repeat's other headers. A counter alone may not be enough, and once it is in the id, this notice ends.
+// counterAdvice returns the advice to add a retry counter to the id, with a list of the repeat's other headers. It returns "" if
+// there are none. The counter alone may not be enough, and the user must learn that now: once it is in the id, the notice ends.
 func counterAdvice(others []string) string {
 	const maxNamed = 30
 	if len(others) == 0 {

@@ -14,18 +14,22 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
-// The records of a rule are counted when their outcome is known. A record counts as stored when the broker
-// acknowledges it, and as skipped when its client gets an acknowledgement. So an attempt that fails counts nothing.
+// This file counts each record of a rule once, when its outcome is known. A record counts as stored when the broker acknowledges
+// it, and as skipped when its client gets an acknowledgement. So an attempt that fails counts nothing.
+//
+// It also counts each client's duplicates. One is "stopped" if Kafka alone would have stored it twice, and "unsure" if nothing
+// shows that. An older slot is one that an earlier attempt or another batch has claimed for the same ids.
 
-// tally gathers the counts of one batch.
+// tally gathers the counts of one batch, so that they are added to its rule's counts at once.
 type tally struct {
 	stats.Tally
 	rule  *idtable.Rule
 	topic string
-	last  [stats.MostRepeats]ids.Repeat // a ring buffer
+	last  [stats.MostRepeats]ids.Repeat // the newest repeats, in a ring buffer
 }
 
-// stored counts a stored record that is no repeat. lacking are the batch's records without an id.
+// stored counts record i, which is no repeat, as stored with or without an id.
+// lacking are the batch's records without one, in order.
 func (t *tally) stored(i int, lacking []records.Lacking) {
 	if _, lacks := slices.BinarySearchFunc(lacking, i, func(l records.Lacking, i int) int { return l.Record - i }); lacks {
 		t.NoID++
@@ -34,7 +38,8 @@ func (t *tally) stored(i int, lacking []records.Lacking) {
 	}
 }
 
-// repeat counts a record whose id is known.
+// repeat counts a record whose id is known: as skipped, or as stored again if the rule only observes. It keeps the record for the
+// list of repeats on the status page.
 func (t *tally) repeat(r ids.Repeat) {
 	t.last[(t.LeftOut+t.Repeated)%stats.MostRepeats] = r
 	if t.rule.Observe {
@@ -47,9 +52,10 @@ func (t *tally) repeat(r ids.Repeat) {
 	}
 }
 
-// add adds a tally to the counts of its rule, and adds its last repeats to the list on the status page.
+// add adds a tally to the counts of its rule, and its last repeats to the list on the status page. It warns if many of the rule's
+// newest records are conflicts.
 func (rep *Reporter) add(t *tally) {
-	if t.rule == idtable.WithoutIDs {
+	if t.rule == idtable.WithoutIDs { // it is no rule of the user
 		return
 	}
 	counts := rep.cfg.Stats.Rules.Of(t.rule.Name())
@@ -81,13 +87,14 @@ var countSeed = maphash.MakeSeed()
 // A broker acknowledges every copy in a slot, so the last slots are remembered. Two Oncegates that write one message at the
 // same time may both count it as stored.
 func (rep *Reporter) noteCountedIn(slot ids.Slot, n int) int {
-	slot.From = 0
+	slot.From = 0 // only a lower bound for the offset, which does not identify the slot
 	return rep.cfg.Stats.Counted.Add(maphash.Comparable(countSeed, slot), n)
 }
 
-// noteCountedAt records that the batch at an offset is counted, and reports whether it was not counted before.
+// noteCountedAt records that the batch at an offset is counted, and reports whether it was not counted before. A broker answers a
+// retry that it recognises with the first offset, and such a retry must not be counted again.
 func (rep *Reporter) noteCountedAt(topic string, part *wire.ProducePartition, offset int64) (isNew bool) {
-	if offset < 0 {
+	if offset < 0 { // not known, so a retry can't be recognised
 		return true
 	}
 	type position struct {
@@ -103,10 +110,12 @@ func (rep *Reporter) noteCountedAt(topic string, part *wire.ProducePartition, of
 // Counted says of each record of a batch whether an earlier turn has counted it as stored. It is nil if none has.
 type Counted []bool
 
-// CountTurn counts the records that a turn has written, if their slot holds them, and adds them to counted. The batch's next
-// verdict will see them as repeats. foundFull says that the slot was full before.
+// CountTurn counts the records that a turn has stored, when their batch needs a further turn. It returns counted with these
+// records added. The batch's next verdict will see them as repeats, and they must not be counted as skipped then. foundFull says
+// that the slot was full before this turn's write.
 func (rep *Reporter) CountTurn(batch *idtable.Batch, counted Counted, foundFull bool) Counted {
 	stored := rep.cfg.IDs.StoredRecords(batch)
+	// A written record that conflicts is not in the slot: a rival has stored other content under its id.
 	inSlot := slices.DeleteFunc(slices.Clone(batch.Verdict.Write), func(i int) bool {
 		return stored == nil || !stored[i] || rep.cfg.IDs.RepeatOf(batch, i).Conflicts
 	})
@@ -124,15 +133,17 @@ func (rep *Reporter) CountTurn(batch *idtable.Batch, counted Counted, foundFull 
 	return counted
 }
 
-// CountAcknowledged counts the records of a batch whose client gets an acknowledgement.
+// CountAcknowledged counts each record of an acknowledged batch for its rule: as stored, as stored without an id, or as skipped.
+// It leaves out those in counted, which earlier turns have stored. It also counts the skipped ones for their client.
 func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 	table, v := rep.cfg.IDs, &batch.Verdict
 	t := tally{rule: batch.Rule, topic: batch.Topic}
-	if v.Claim != nil {
+	if v.Claim != nil { // the last turn has written some records
 		uncounted := rep.noteCountedIn(v.Claim.Slot, len(v.Write))
 		countedBefore := len(v.Write) - uncounted // another batch has filled the slot with these records
 		for _, i := range v.Write {
-			if countedBefore > 0 && batch.Records[i].ID != (ids.ID{}) {
+			hasID := batch.Records[i].ID != (ids.ID{})
+			if countedBefore > 0 && hasID {
 				countedBefore--
 				t.repeat(table.RepeatOf(batch, i))
 			} else {
@@ -146,7 +157,7 @@ func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 		if counted != nil && counted[r.Index] {
 			continue
 		}
-		if r.Original.Offset < 0 { // the original may be in this batch, whose offset is known now
+		if isOffsetUnknown := r.Original.Offset < 0; isOffsetUnknown { // the original may be in this batch, which is stored now
 			r.Original = table.RepeatOf(batch, r.Index).Original
 		}
 		t.repeat(r)
@@ -164,7 +175,8 @@ func (rep *Reporter) CountWithoutIDs(part *wire.ProducePartition, rule *idtable.
 	}
 }
 
-// CountRejected counts the records because of which a batch got INVALID_RECORD.
+// CountRejected counts the records because of which a batch got INVALID_RECORD: its conflicts, and those that are missing an id.
+// The batch's other records are not counted.
 func (rep *Reporter) CountRejected(batch *idtable.Batch, conflicts, missing int) {
 	rep.cfg.Stats.IDsRejected.Add(uint64(conflicts + missing))
 	rep.add(&tally{
@@ -173,8 +185,9 @@ func (rep *Reporter) CountRejected(batch *idtable.Batch, conflicts, missing int)
 	})
 }
 
-// countRepeats counts the repeats in a batch that is acknowledged. If the same sequence numbers of an idempotent
-// producer were acknowledged before, Kafka alone would have skipped the records, too.
+// countRepeats counts the skipped records of an acknowledged batch for their client, each in one group: retries, conflicts or
+// stopped duplicates. A retry has sequence numbers that were acknowledged before, so Kafka alone would have skipped it, too.
+// repeats includes conflicts.
 func (rep *Reporter) countRepeats(batch *idtable.Batch, repeats, conflicts uint64) {
 	retried := rep.noteSequences(batch)
 	retried = min(retried, repeats)
@@ -186,32 +199,35 @@ func (rep *Reporter) countRepeats(batch *idtable.Batch, repeats, conflicts uint6
 	}
 }
 
-// countRefilled counts the records that the turn has found in an older slot, or has written into it. They are
-// repeats if the slot was full before. But an idempotent producer may have sent them with the same sequence numbers,
-// so its records count as unsure.
+// countRefilled counts the records that a turn has written into an older slot, or has found there, as duplicates of their client.
+// They count as stopped if the slot was full before, and the client has no producer id. Otherwise they count as unsure: an
+// idempotent producer may have used the same sequence numbers, which Kafka recognises by itself.
 func (rep *Reporter) countRefilled(batch *idtable.Batch, records uint64, foundFull bool) {
+	isIdempotent := batch.Producer.ID >= 0
 	switch {
-	case batch.Verdict.Claim.Slot == batch.NewSlot:
-	case foundFull && batch.Producer.ID < 0:
+	case batch.Verdict.Claim.Slot == batch.NewSlot: // no older slot, so they are no duplicates
+	case foundFull && !isIdempotent:
 		rep.client.Counts().Refilled.Add(rep.client.CountStopped(&rep.client.Counts().ByID, records))
 	default:
 		rep.client.Counts().Unsure.Add(records)
 	}
 }
 
-// CountWritten counts the records that the last turn has written. If the writer has sent them more than once, they
-// are counted with its parts.
+// CountWritten counts the records of a batch's last turn as duplicates of their client, if they went into an older slot.
+// resent says that the writer has sent them more than once. They are then counted with the writer's parts, and not here.
+// foundFull says that the slot was full before this turn's write.
 func (rep *Reporter) CountWritten(batch *idtable.Batch, resent, foundFull bool) {
 	records := uint64(len(batch.Verdict.Write))
-	if !resent && batch.Verdict.Claim != batch.NewClaim {
+	isOlderClaim := batch.Verdict.Claim != batch.NewClaim
+	if !resent && isOlderClaim {
 		rep.countRefilled(batch, records, foundFull)
 	}
 }
 
-// noteSequences remembers the client's sequence numbers of a batch. It returns how many of its records were
-// acknowledged with the same numbers before.
+// noteSequences remembers the client's sequence numbers of an acknowledged batch. It returns how many of its records were
+// acknowledged with the same numbers before. Kafka alone would have skipped these, so they don't count as stopped by Oncegate.
 func (rep *Reporter) noteSequences(batch *idtable.Batch) (retried uint64) {
-	if batch.Producer.ID < 0 {
+	if isIdempotent := batch.Producer.ID >= 0; !isIdempotent {
 		return 0
 	}
 	type clientSequence struct {
@@ -220,7 +236,7 @@ func (rep *Reporter) noteSequences(batch *idtable.Batch) (retried uint64) {
 		first int32
 	}
 	at := clientSequence{batch.Producer, batch.Epoch, batch.BaseSequence}
-	for _, n := range batch.Parts {
+	for _, n := range batch.Parts { // n is the number of records in one part
 		added := rep.cfg.acknowledgedBatches.Add(maphash.Comparable(countSeed, at), 1)
 		if added == 0 {
 			retried += uint64(n)

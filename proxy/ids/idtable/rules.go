@@ -18,16 +18,20 @@ import (
 	"github.com/oncegate/oncegate/proxy/stats"
 )
 
+// This file holds the user's rules, and finds the rule of a topic. A rule's identity says which parts of a message make its id.
+// A repeat has a known id and equal content. A conflict has a known id and other content. The precaution stores a repeat again
+// where the last value of its record key could be wrong otherwise.
+
 // Rule says what makes the records of some topics unique.
 type Rule struct {
 	// Topics are names, separated by commas, with * for any characters. A name after ! excludes
 	// topics.
 	Topics string
-	By     records.By
-	Header string // for records.ByHeader: its exact name
+	By     records.By // the kind of identity
+	Header string     // for records.ByHeader: its exact name
 	// Observe only counts the records that would be skipped.
 	Observe bool
-	// Deliveries are headers that barrier a new delivery, besides those of well-known frameworks. They
+	// Deliveries are headers that mark a new delivery, besides those of well-known frameworks. They
 	// are separated by commas, with * for any characters.
 	Deliveries string
 	// Parts is the identity for records.ByParts, in its canonical text, such as json:order.id.
@@ -55,6 +59,7 @@ type Rule struct {
 }
 
 // WithoutIDs is the rule under which no record has an id. Only the retries of an idempotent producer are skipped.
+// Such a producer gets it when its topic's rule ends: the broker lacks its sequence numbers, so Oncegate must go on stamping.
 var WithoutIDs = &Rule{By: records.ByNothing}
 
 // The values of Rule.Precaution.
@@ -63,12 +68,13 @@ const (
 	PrecautionOff = "off"
 )
 
-// Identity returns the rule's identity for a topic id. Table.Identity adds the
-// Schema Registry.
+// Identity returns the settings with which the ids of a topic's records are read and compared. They include the topic id, so that
+// a topic that is created again has none of the old ids. They lack the Schema Registry, which Table.Identity adds.
 func (r *Rule) Identity(topic kafkaid.TopicID) records.Identity {
 	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
 	id.Compare, id.Exact, id.Comparison = r.Compare, r.RejectConflicts, r.Comparison()
-	if r.KeepsConflicts && r.Compare == "" { // otherwise only 16 bits are compared, and none after a restart
+	// A rule that keeps conflicts must not miss one. With an empty Compare, only 16 bits are compared, and none after a restart.
+	if r.KeepsConflicts && r.Compare == "" {
 		id.Compare = identity.Content
 	}
 	id.Parts, id.OnCompacted = r.Parts, r.OnCompacted
@@ -80,13 +86,14 @@ func (r *Rule) Comparison() identity.Comparison {
 	return identity.Comparison{Compare: r.Compare, Ignore: r.Ignore}
 }
 
-// KeepsOnlyConflicts reports whether the rule's letters go to Oncegate's own topics.
+// KeepsOnlyConflicts reports whether conflicts get dead letters, and true repeats get none. These letters go to Oncegate's own
+// topics, since the rule names no dead-letter topic.
 func (r *Rule) KeepsOnlyConflicts() bool { return r.KeepsConflicts && r.DeadLetter == "" }
 
 // HasLetters reports whether the rule writes dead letters.
 func (r *Rule) HasLetters() bool { return r.KeepsConflicts || r.DeadLetter != "" }
 
-// DeadLetterFor returns the dead-letter topic for a topic of a rule that has letters.
+// DeadLetterFor returns where the dead letters of a topic go: to the topic that the rule names, or else to one of Oncegate's own.
 func (r *Rule) DeadLetterFor(topic string) string {
 	if r.DeadLetter != "" {
 		return r.DeadLetter
@@ -110,15 +117,17 @@ func (r *Rule) Name() stats.RuleName {
 	return name
 }
 
-// identityDigest changes if a rule gives the same records other ids. The shared store keeps it.
+// identityDigest returns a digest of the settings that decide which id a record gets. The shared store keeps it for each topic.
+// After a change, it shows that the stored ids no longer match the topic's records.
 func (r *Rule) identityDigest() uint64 {
 	return xxhash.Sum64String(fmt.Sprintf("%s%s %s", r.Name().Kind, r.Name().Rest, r.Deliveries))
 }
 
-// DependsOnPolicy reports whether what the rule skips depends on whether its topic is compacted.
+// DependsOnPolicy reports whether the rule needs a topic's cleanup.policy to decide if a repeat is stored again. It does unless
+// the user has decided that, with precaution= or compacted=enforce.
 func (r *Rule) DependsOnPolicy() bool { return r.Precaution == "" && !r.OnCompacted }
 
-// Enforced reports whether records are skipped.
+// Enforced reports whether the rule skips repeats, and does not only count them. r may be nil, for a topic without a rule.
 func (r *Rule) Enforced() bool { return r != nil && !r.Observe }
 
 // Rules is a set of rules. It never changes; SetRules replaces it.
@@ -131,6 +140,7 @@ type Rules struct {
 	named map[string]*Rule // the rules for topics that were asked for
 }
 
+// newRules returns a set of rules with its checksum. window applies to each rule that has none of its own.
 func newRules(all []Rule, window time.Duration) *Rules {
 	r := &Rules{all: all, observes: slices.ContainsFunc(all, func(r Rule) bool { return r.Observe }), named: make(map[string]*Rule)}
 	if len(all) > 0 {
@@ -139,8 +149,8 @@ func newRules(all []Rule, window time.Duration) *Rules {
 	return r
 }
 
-// sum returns a checksum of the rules. Oncegates of different releases compare their checksums. So a field
-// that an earlier release does not have must add nothing while it is zero.
+// sum returns a checksum of the rules, which shows whether several Oncegates have the same ones. They may be of different
+// releases. So a field that an earlier release does not have must add nothing while it is zero.
 func sum(all []Rule, window time.Duration) uint32 {
 	texts := make([]string, len(all))
 	for i, r := range all {
@@ -168,7 +178,7 @@ func sum(all []Rule, window time.Duration) uint32 {
 // Observes reports whether one of the rules only observes.
 func (r *Rules) Observes() bool { return r.observes }
 
-// Of returns the rule for a topic, nil if there is none.
+// Of returns the first rule that names a topic, or nil.
 func (r *Rules) Of(topic string) *Rule {
 	if i := r.index(topic); i >= 0 {
 		return &r.all[i]
@@ -186,9 +196,10 @@ func (r *Rules) index(topic string) int {
 	return -1
 }
 
-// OfName is like Of, for a name that is part of a request. It remembers the names.
+// OfName returns the rule for a topic name in a request, or nil. It caches the answer, so that the patterns of the rules are not
+// matched again for each batch.
 func (r *Rules) OfName(name []byte) *Rule {
-	if len(name) > wire.MaxTopicName {
+	if len(name) > wire.MaxTopicName { // no topic has such a name, and it must not fill the cache
 		return nil
 	}
 	r.mu.RLock()
@@ -210,7 +221,8 @@ func (r *Rules) OfName(name []byte) *Rule {
 // maxRemembered limits maps whose entries may be lost, such as Rules.named. A full one is cleared.
 const maxRemembered = 10_000
 
-// SetRules replaces the current rules. No id is lost.
+// SetRules replaces the rules while Oncegate runs. The known ids stay, for the window of their topic's new rule.
+// It refuses an enforced rule if there is neither a journal nor a shared store.
 func (table *Table) SetRules(all []Rule) error {
 	if err := table.checkDurable(all); err != nil {
 		return err
@@ -227,8 +239,8 @@ func (table *Table) SetRules(all []Rule) error {
 var errNotDurable = errors.New("an enforced rule needs STATE_DIR or IDEMPOTENCY_STORE, or a retry is stored twice after a kill: " +
 	"set one of them, and restart Oncegate")
 
-// checkDurable refuses to enforce a rule whose claims would end with the process. Only a claim tells a retry into which slot it
-// must go.
+// checkDurable returns an error if a rule is enforced, and there is neither a journal nor a shared store. Claims would then end
+// with the process. Only a claim tells a retry into which slot it must go, so a retry after a kill would be stored twice.
 func (c *Config) checkDurable(all []Rule) error {
 	isEnforced := func(r Rule) bool { return r.Enforced() }
 	if c.Store == nil && c.Journal.Dir == "" && slices.ContainsFunc(all, isEnforced) {
@@ -240,5 +252,6 @@ func (c *Config) checkDurable(all []Rule) error {
 // Rules returns the current rules.
 func (table *Table) Rules() *Rules { return table.rules.Load() }
 
-// RulesChanged reports whether SetRules was ever called.
+// RulesChanged reports whether the rules were ever replaced in this process. Only then can a retry meet another rule than its
+// first attempt did here.
 func (table *Table) RulesChanged() bool { return table.rulesChanged.Load() }

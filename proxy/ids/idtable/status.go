@@ -13,7 +13,11 @@ import (
 	"github.com/oncegate/oncegate/internal/store/redisstore"
 )
 
-// This file says how many ids each store has, and since when it has all of them.
+// This file says how many ids a store has, and since when it has all of them.
+// The ids are in this process (memoryStore), or in a Redis server that several Oncegates use (sharedStore).
+//
+// "Whole" means that no id is missing. A share is one rule's part of the memory. filled has the topics whose ids are read from
+// Kafka into the store. Times are in milliseconds.
 
 // Stats says how many ids a proxy knows.
 type Stats struct {
@@ -44,9 +48,11 @@ func (table *Table) Stats() Stats {
 	return stats
 }
 
-// SaveUnchecked records that records are written to a topic without a check of their ids.
+// SaveUnchecked records that records are written to a topic without a check of their ids. The store lacks these ids, so it must
+// no longer report that it has all ids of the topic's window.
 func (table *Table) SaveUnchecked(topicID kafkaid.TopicID) { table.status.saveUnchecked(topicID) }
 
+// stats returns the counters of the ids in memory, and of their journal.
 func (m *memoryStore) stats([]filling.State, bool) Stats {
 	table := m.table
 	table.mu.Lock()
@@ -64,12 +70,15 @@ func (m *memoryStore) stats([]filling.State, bool) Stats {
 	return stats
 }
 
+// saveUnchecked records that the memory lacks ids of a topic up to now.
 func (m *memoryStore) saveUnchecked(topicID kafkaid.TopicID) {
 	m.table.mu.Lock()
 	defer m.table.mu.Unlock()
 	m.uncheckedAt.Put(topicID, time.Now().UnixMilli())
 }
 
+// checkedSince returns since when the memory has the id of every write to a batch's topic. A write without a check moves that
+// time on, and so does a forgotten id. It returns the present if the rule was removed.
 func (m *memoryStore) checkedSince(_ context.Context, b *Batch, _ *watchedTopic) int64 {
 	m.table.mu.Lock()
 	defer m.table.mu.Unlock()
@@ -93,21 +102,25 @@ func (m *memoryStore) ruleWholeSince(b *Batch) (since int64, isRuled bool) {
 	return 0, false
 }
 
+// count returns how many ids a rule's share holds.
 func (m *memoryStore) count(share *ids.Share) int { return share.Len() }
 
-// completeSince is 0, since each rule's share knows what it has lost.
+// completeSince returns 0, since the memory never loses its ids all at once. Each rule's share knows what it has lost.
 func (m *memoryStore) completeSince(int64) int64 { return 0 }
 
+// wholeSince returns since when a rule has all ids: the latest of its own time and those of its topics.
 func (m *memoryStore) wholeSince(own int64, topics []int64) int64 {
 	return slices.Max(append(topics, own))
 }
 
-// beforeNewRules has nothing to do, since the shares take their ids along.
+// beforeNewRules does nothing. When the rules change, the shares keep their ids, and know what they have forgotten.
 func (m *memoryStore) beforeNewRules(int64) {}
 
 // startsWithin limits Stats.IsStarting, since a topic may never be read.
 const startsWithin = time.Minute
 
+// stats returns the server's counters, and how far back it has all ids. Once all topics are read into it, that can be longer
+// than the server itself says. isListed is false while filled may lack some topics.
 func (s *sharedStore) stats(filled []filling.State, isListed bool) Stats {
 	table, server := s.table, s.server.Stats()
 	stats := Stats{
@@ -119,26 +132,31 @@ func (s *sharedStore) stats(filled []filling.State, isListed bool) Stats {
 		StoreLosses: server.Losses,
 		StoreFill:   server.Fill,
 	}
-	isRead, read := isListed && len(filled) > 0, table.Window
+	isRead := isListed && len(filled) > 0
+	readBack := table.Window // how far back the reading has brought all ids
 	for _, t := range filled {
 		isRead = isRead && t.IsWhole
 		if age := time.Since(time.UnixMilli(t.LacksUntil)); age.Milliseconds() < t.Window {
-			read = min(read, age)
+			readBack = min(readBack, age)
 		}
 	}
 	if isRead {
-		stats.Whole = max(stats.Whole, read)
+		stats.Whole = max(stats.Whole, readBack)
 	}
 	isNew := time.Since(time.UnixMilli(table.startedAt)) < startsWithin
-	isUnsure := stats.Whole == 0 || table.Rebuild && !isRead && stats.Whole < table.Window
-	stats.IsStarting = isNew && isUnsure
+	isUnknown := stats.Whole == 0
+	mayGrowByReading := table.Rebuild && !isRead && stats.Whole < table.Window
+	stats.IsStarting = isNew && (isUnknown || mayGrowByReading) // a value that is too low would look like a loss of ids
 	return stats
 }
 
+// saveUnchecked records that the shared store lacks ids of a topic up to now.
 func (s *sharedStore) saveUnchecked(topicID kafkaid.TopicID) { s.server.SaveUnchecked(topicID) }
 
-// checkedSince begins with the topic's first batch. Until then that time is only read, since the topic's producers may still write
-// past Oncegate. Without a batch, the server is asked ever less often.
+// checkedSince returns since when the shared store has the id of every write to a batch's topic, or the present if nobody knows.
+//
+// The server keeps that time. This process sets it only after its first batch for the topic, since producers may bypass Oncegate
+// until then. While no batch comes, the server is asked less and less often, and t keeps its last answer.
 func (s *sharedStore) checkedSince(ctx context.Context, b *Batch, t *watchedTopic) int64 {
 	now := time.Now().UnixMilli()
 	epoch, isUp := redisstore.EpochOf(s.server)
@@ -146,23 +164,27 @@ func (s *sharedStore) checkedSince(ctx context.Context, b *Batch, t *watchedTopi
 		return min(t.checkedSince, now)
 	}
 	t.looks.Note(epoch.Number, now)
-	read := redisstore.PeekChecked
+	read := redisstore.PeekChecked // only reads
 	if t.isWritten {
-		read = redisstore.ReadChecked
+		read = redisstore.ReadChecked // also sets a missing time
 	}
-	since := read(ctx, s.server, redisstore.Enforced{Topic: b.TopicID, Identity: b.Rule.identityDigest(), Window: s.table.WindowOf(b.Rule)})
+	enforced := redisstore.Enforced{Topic: b.TopicID, Identity: b.Rule.identityDigest(), Window: s.table.WindowOf(b.Rule)}
+	since := read(ctx, s.server, enforced)
 	t.checkedSince = since
 	if since >= now {
-		t.checkedSince = math.MaxInt64
+		t.checkedSince = math.MaxInt64 // later calls return their own present, until the server is asked again
 	}
 	return since
 }
 
+// count returns −1, since the server does not tell how many ids one rule has.
 func (s *sharedStore) count(*ids.Share) int { return -1 }
 
+// completeSince returns since when the server has lost no id, or now if nobody knows.
 func (s *sharedStore) completeSince(now int64) int64 { return cmp.Or(s.server.Stats().Since, now) }
 
-// wholeSince prefers the topics' times, since other Oncegates may have had the rule for longer than this one.
+// wholeSince returns since when a rule has all ids: the latest of its topics' times. own is the time of this process. It counts
+// only if there are no topics, since other Oncegates may have had the rule for longer.
 func (s *sharedStore) wholeSince(own int64, topics []int64) int64 {
 	if len(topics) == 0 {
 		return own
@@ -170,7 +192,8 @@ func (s *sharedStore) wholeSince(own int64, topics []int64) int64 {
 	return slices.Max(topics)
 }
 
-// beforeNewRules notes that the server has forgotten what is older than each window. A longer window does not bring that back.
+// beforeNewRules records for each rule that the server has forgotten the ids older than its present window. A longer window does
+// not bring them back.
 func (s *sharedStore) beforeNewRules(now int64) {
 	for _, share := range s.table.enforced.Shares() {
 		share.AddedSince(max(share.Whole(), now-share.Window))

@@ -16,7 +16,9 @@ import (
 	"github.com/oncegate/oncegate/upstream"
 )
 
-// Topics knows the ids of topics. A topic that is created again has another, and none of the old messages.
+// This file asks the brokers for a topic's id and its cleanup.policy.
+
+// Topics caches the ids of topics. A topic that is deleted and created again has another id, and none of the old messages.
 type Topics struct {
 	Cluster *upstream.Cluster
 	Client  *kafkalog.LeaderClient
@@ -28,13 +30,15 @@ type Topics struct {
 	known  recent.Map[string, knownTopic]
 }
 
+// knownTopic is a broker's answer about a topic's id.
 type knownTopic struct {
 	id      kafkaid.TopicID
 	seen    kafkaid.TopicID // what Topics.Seen said then
 	askedAt time.Time
 }
 
-// topicAge is how old a broker's word on a topic may be, for an answer after which the caller sends its message.
+// topicAge is how old a cached topic id may be at the start of a question. An outdated id does no harm if the caller sends its
+// message anyway. Before any other answer, a broker is asked again.
 const topicAge = time.Minute
 
 var (
@@ -47,7 +51,8 @@ var (
 // askTime limits a request that several questions share.
 const askTime = 3 * time.Second
 
-// idOf returns the id that a topic has had at some time since then.
+// idOf returns a topic's id, as a broker has told it at or after since. It asks a broker if the cached answer is older, or if
+// clients were told another id meanwhile. So the caller chooses how sure it must be that the topic was not created again.
 func (t *Topics) idOf(ctx context.Context, name string, since time.Time) (kafkaid.TopicID, error) {
 	seen := t.Seen(name)
 	t.mu.Lock()
@@ -70,6 +75,8 @@ func (t *Topics) idOf(ctx context.Context, name string, since time.Time) (kafkai
 	return known.id, nil
 }
 
+// ask asks a broker for a topic's id, and caches it with seen, the id that clients were last told. It has its own
+// timeout, since several questions share the request, and one that is cancelled must not end it for the others.
 func (t *Topics) ask(name string, seen kafkaid.TopicID) (known knownTopic, err error) {
 	if t.Cluster.Guarded() {
 		return known, errNoLogin
@@ -90,7 +97,7 @@ func (t *Topics) ask(name string, seen kafkaid.TopicID) (known knownTopic, err e
 	return known, nil
 }
 
-// askPolicy reports whether a topic is compacted.
+// askPolicy asks a broker whether a topic is compacted. It returns an error if the broker does not tell.
 func (t *Topics) askPolicy(ctx context.Context, name string) (bool, error) {
 	answers, err := kafkalog.AskPolicies(ctx, t.Cluster, []string{name})
 	if !answers[name].IsKnown() {
