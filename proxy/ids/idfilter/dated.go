@@ -10,21 +10,25 @@ import (
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
 
-// This file writes a batch whose timestamps are in the future, or far in the past, with a date; see records.Batch.Dated.
+// This file dates a batch whose timestamps are in the future, or far in the past. The date is the time of the write, which goes
+// into the batch's base timestamp. Consumers still get the same timestamps. When ids are read back from the topic, the date says
+// how long to remember them. By the timestamps alone, they would be kept too long, or forgotten too early.
 
-// writeDated writes a batch, with a date if it needs one, and returns it as it was sent.
+// writeDated writes a batch into a slot, with a date if it needs one, and returns the batch as it was sent. A date takes a few
+// bytes in each record, and maybe another codec. If the broker refuses the size or the codec, the batch is sent again undated.
 func (j *job) writeDated(to *writer.Job, raw []byte, slot core.Stamp) (sent []byte, r writer.Result) {
 	if dated := j.dated(raw); dated != nil {
-		// A date takes a few bytes in each record, and maybe another codec. That must not cost a batch which is taken without it.
 		r := to.Write(dated, slot)
-		if code := r.Response.ErrorCode; r.AllFailed || code != wire.MessageTooLarge && code != wire.UnsupportedCompressionType {
+		code := r.Response.ErrorCode
+		dateMayBeToBlame := code == wire.MessageTooLarge || code == wire.UnsupportedCompressionType
+		if r.AllFailed || !dateMayBeToBlame { // AllFailed: the writer has failed as a whole
 			return dated, r
 		}
 	}
 	return raw, to.Write(raw, slot)
 }
 
-// dated returns nil if the batch needs no date, or can't be read.
+// dated returns a copy of raw with the present time as its date. It returns nil if the batch needs no date, or can't be read.
 func (j *job) dated(raw []byte) []byte {
 	if !j.cfg.IDs.NeedsDate(j.batch) {
 		return nil
@@ -45,13 +49,14 @@ type compression struct {
 	askedAt time.Time
 }
 
-// topicCompression returns "" if the broker does not tell.
+// topicCompression returns the topic's compression.type, which it caches for a minute. A dated batch must use that codec, since a
+// broker that compresses a batch anew drops the date. It returns "" if the broker does not tell, or the request can't have it.
 func (j *job) topicCompression() string {
 	const withZstd = 7 // the first version of Produce that may have it
 	entry, _ := j.cfg.compressions.Load(j.batch.Topic)
 	known, _ := entry.(compression)
 	if time.Since(known.askedAt) > time.Minute {
-		j.w.LeaveRound()
+		j.w.LeaveRound() // the other jobs should not wait for this request
 		log := (&kafkalog.ClientConn{Ask: j.w.Ask}).Reader(j.batch.Topic, j.w.To.Index)
 		if name, _, err := log.Setting(j.ctx, "compression.type"); err == nil {
 			known.name = name

@@ -8,11 +8,12 @@ import (
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 )
 
-// While the store may lack ids that are being read from their topic, a job waits before its lookup. If these ids were never known,
-// it goes on after a while, since some clients have few retries. If they were lost, or if it has waited for the store already,
-// it fails after UPSTREAM_GIVE_UP instead; see outage.go.
+// This file makes a job wait before its lookup, while Oncegate reads the topic's ids from Kafka into the store. Until then, a
+// repeat could be stored again. If the ids were never known, the job waits Briefly and goes on, since some clients have few
+// retries. If they were lost (ForLost), or the job has already waited through an outage, it fails after UPSTREAM_GIVE_UP instead.
 
-// mayWait reports whether the job has time left to wait, before it goes on. The store may lose its ids again and again.
+// mayWait reports whether the job has time left for a brief wait. All its waits share one limit, since the store may lose its ids
+// again and again. The limit is shorter with acks=0: such a client drops messages if Oncegate is slow to read them.
 func (j *job) mayWait() bool {
 	limit := refill.MaxWait * time.Millisecond
 	if j.usesAcks0() {
@@ -21,20 +22,22 @@ func (j *job) mayWait() bool {
 	return j.waits.since.IsZero() || time.Since(j.waits.since) < limit
 }
 
-// prefersError reports whether the job would rather fail than be checked against a part of the ids. With acks=0, an error is a loss.
+// prefersError reports whether the job should fail rather than be checked against incomplete ids, which risks a duplicate. It
+// should not with acks=0, where an error loses the batch, or if the operator has set IDEMPOTENCY_STORE_DOWN=forward.
 func (j *job) prefersError() bool { return !j.usesAcks0() && !j.cfg.IDs.Forward }
 
-// heeds reports whether the job waits for one of these reasons.
+// heeds reports whether the job must wait: Briefly while it has time left, and ForLost if it prefers an error to a duplicate.
 func (j *job) heeds(wait refill.Wait) bool {
 	return wait.Briefly && j.mayWait() || wait.ForLost && j.prefersError()
 }
 
-// mustAwaitIDs reports whether awaitIDs would wait.
+// mustAwaitIDs reports whether the job must wait for its topic's ids now. Under WithoutIDs, it needs none.
 func (j *job) mustAwaitIDs() bool {
 	return j.batch.Rule != idtable.WithoutIDs && j.heeds(j.cfg.IDs.WaitOf(j.batch))
 }
 
-// awaitIDs returns when the job may look its ids up.
+// awaitIDs waits while the topic's ids are read into the store, so that the job's repeats are recognised. It returns nil when the
+// job may look its ids up, and errLateForIDs if the job may neither wait longer nor go on without them.
 func (j *job) awaitIDs() error {
 	isStalled := false
 	for pause := firstPoll; j.batch.Rule != idtable.WithoutIDs; pause = min(2*pause, longestPoll) {
@@ -48,7 +51,7 @@ func (j *job) awaitIDs() error {
 		}
 		if wait.ForLost && !isStalled {
 			isStalled = true
-			defer j.w.Stall()()
+			defer j.w.Stall()() // read no more requests during this long wait, or they would use up the memory
 		}
 		j.beginWait()
 		if !j.sleep(pause) {
@@ -58,7 +61,8 @@ func (j *job) awaitIDs() error {
 	return nil
 }
 
-// beginWait records that the job waits for its topic's ids. The first time starts the clock for mayWait.
+// beginWait records that the job waits for its topic's ids. The first call starts the clock for the limit, and lets the jobs that
+// began with this one write without it.
 func (j *job) beginWait() {
 	j.noteWaitForKafka()
 	if j.waits.since.IsZero() {
@@ -67,12 +71,14 @@ func (j *job) beginWait() {
 	}
 }
 
-// dropStaleLookup undoes a lookup whose answers may lack ids.
+// dropStaleLookup undoes the job's lookup if the store may have lacked ids when it answered. Repeats would otherwise count as
+// new. The job then waits, and looks its ids up again. A job that may neither wait longer nor fail keeps its lookup.
 func (j *job) dropStaleLookup() {
 	if j.batch.Rule == idtable.WithoutIDs {
 		return
 	}
-	if wait, isStale := j.cfg.IDs.WaitAfterLookup(j.batch); j.heeds(wait) || isStale && (j.mayWait() || j.prefersError()) {
+	wait, mayHaveLostIDs := j.cfg.IDs.WaitAfterLookup(j.batch)
+	if j.heeds(wait) || mayHaveLostIDs && (j.mayWait() || j.prefersError()) {
 		j.beginWait()
 		defer j.client.BeginStoreWait()()
 		j.cfg.IDs.Lookups.Undo(j.client.Ctx, j.batch)

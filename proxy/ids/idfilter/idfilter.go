@@ -24,6 +24,11 @@ import (
 	"github.com/oncegate/oncegate/proxy/writer"
 )
 
+// This file has the filter's state, and the two calls that a Produce request passes when it arrives: ChooseRules and ReadIDs.
+//
+// A rule is enforced if it skips repeats. Otherwise it only observes, and counts them. A notice tells the operator of a problem.
+// A batch's Disposition says who answers it: Local means Oncegate itself, and Untracked that no step has taken the batch yet.
+
 // Config holds what the steps of all connections share.
 type Config struct {
 	*step.Common
@@ -38,19 +43,20 @@ type Config struct {
 	history         ruleHistory
 }
 
-// Init must be called before the first connection.
+// Init gives the counters and notices their settings. It must be called before the first connection.
 func (c *Config) Init() {
 	c.report.Common, c.report.IDs, c.report.IsPolicyUnknown = c.Common, c.IDs, c.isPolicyUnknown
 }
 
-// Receipts recognises retries by their content. Package stamping implements it.
+// Receipts recognises retries by their content, which is the only way for a record without an id. Package stamping implements it.
 type Receipts interface {
-	// InSlot is called before a part's records go into a slot. written has them, unless all do.
+	// InSlot records that a part's records are about to go into a slot. written is a batch of these records, or nil if all go
+	// there.
 	InSlot(part *writer.Part, written []byte)
-	// OutOfSlot is called if they are not stored there.
+	// OutOfSlot undoes InSlot, since the records are not stored there.
 	OutOfSlot(*writer.Part)
-	// FinishedBefore returns for each of a part's records whether it was stored or got its letter in an attempt that the client has
-	// left. It may return nil for none.
+	// FinishedBefore returns for each of a part's records whether it was stored or got its letter in an attempt that the client
+	// has left. It may return nil for none.
 	FinishedBefore(*writer.Part) []bool
 }
 
@@ -71,13 +77,13 @@ type Step struct {
 	chosen        []choice                 // for each batch of the request, from ChooseRules to ReadIDs
 	policyRefused map[kafkaid.TopicID]bool // the topics whose cleanup.policy the client's own user may not see
 
-	wasRefused atomic.Bool // see mustRefuseBehind
+	wasRefused atomic.Bool // the last batch with ids was refused, since the store was down or full
 	jobCount   atomic.Uint64
 	owners     slotOwners
 
 	mu        sync.Mutex // guards the following
 	refusing  refusing
-	askedEnds recent.Map[uint32, uint32] // see neighbours; by the topic's handle
+	askedEnds recent.Map[uint32, uint32] // by topic handle: the second of the last request for all its end offsets
 }
 
 // Init prepares s for a client.
@@ -89,13 +95,14 @@ func (s *Step) Init(cfg *Config, client *step.Client, view *step.View, broker *a
 	s.report = idreport.New(&cfg.report, client)
 }
 
-// HasRule reports whether a batch is expected to have an enforced rule. It does not wait.
+// HasRule reports whether a batch is expected to get an enforced rule, and so to go to the writer. It is only a forecast: it does
+// not wait or ask the broker, as ChooseRules may.
 func (s *Step) HasRule(part *wire.ProducePartition) bool {
 	return s.cfg.IDs != nil && s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID)).rule != nil
 }
 
-// ChooseRules sets HasRule for each batch that has an enforced one. It may refuse a batch. It fails only if the
-// connection has ended.
+// ChooseRules finds the enforced rule for each batch of a request, keeps it for ReadIDs, and sets the batch's HasRule. It refuses
+// a batch whose topic name it can't learn, since that topic may have a rule. It fails only if the connection has ended.
 func (s *Step) ChooseRules(p *step.Request) error {
 	if s.cfg.IDs == nil {
 		return nil
@@ -116,10 +123,11 @@ func (s *Step) ChooseRules(p *step.Request) error {
 			return err
 		case chosen.rule == nil:
 			s.rules.noteRule(part, state, nil)
-			if s.cfg.IDs.RulesChanged() || s.rules.topicRule(part.Topic, part.TopicID) != nil { // another Oncegate may enforce one
+			mayBeEnforcedElsewhere := s.cfg.IDs.RulesChanged() || s.rules.topicRule(part.Topic, part.TopicID) != nil
+			if mayBeEnforcedElsewhere { // another Oncegate must not assume that the store has this batch's ids
 				s.report.SaveUnchecked(part.Topic, part.TopicID)
 			}
-		case part.Batch.Transactional(): // a record of a transaction that is aborted was never stored
+		case part.Batch.Transactional(): // the transaction may be aborted, and then its ids must not count as stored
 			s.report.SkipRule(part, notice.ClientInTransaction)
 		default:
 			state.HasRule, s.chosen[i] = true, chosen
@@ -128,11 +136,11 @@ func (s *Step) ChooseRules(p *step.Request) error {
 	return nil
 }
 
-// ReadIDs reads the ids of each batch that has a rule, and keeps them in its Stamp for Filter. If the rule can't be
-// applied, it clears HasRule, or refuses the batch. It fails only if the connection has ended.
+// ReadIDs reads the ids of each batch that has a rule, and keeps them in the request's Stamps for Filter. If the rule can't be
+// applied, it clears the batch's HasRule, or refuses the batch. It fails only if the connection has ended.
 //
-// Such a batch gets one of Oncegate's producer ids, even if the client has its own. So a retry can be written into the same
-// slot later, whoever sends it.
+// A batch that keeps its rule gets one of Oncegate's producer ids, even if the client has its own. So a retry can be written into
+// the same slot later, whoever sends it.
 func (s *Step) ReadIDs(p *step.Request) error {
 	for i := range p.Batches {
 		part, state := &s.view.Partitions[i], &p.Batches[i]
@@ -146,17 +154,18 @@ func (s *Step) ReadIDs(p *step.Request) error {
 			continue
 		}
 		batch, err := s.admit(p, i, rule)
-		if batch == nil && err == nil && state.Disposition == step.Untracked && s.chosen[i].producerWasStamped { // the broker lacks the client's sequence numbers
+		isRuleSkipped := batch == nil && err == nil && state.Disposition == step.Untracked
+		if isRuleSkipped && s.chosen[i].producerWasStamped { // it still needs a slot: the broker lacks its sequence numbers
 			batch, err = s.admit(p, i, idtable.WithoutIDs)
 		}
 		switch {
 		case s.client.Ctx.Err() != nil:
 			return s.client.Ctx.Err()
-		case errors.Is(err, ask.Forbidden): // it must not change a producer's state, since it could name another client's producer id
+		case errors.Is(err, ask.Forbidden): // record no sequence numbers, since it could name another client's producer id
 			state.RespondLocally(step.Failure(wire.TopicAuthorizationFailed))
 		case err != nil:
 			s.refuse(p, i, s.refusalCode(s.codeFor(err, s.report.TopicOf(part)), isIdempotent(part)))
-		case batch == nil && state.Disposition == step.Local:
+		case batch == nil && state.Disposition == step.Local: // admit has refused it
 			s.recordSequence(part, rule)
 		case batch != nil:
 			s.meetProducer(batch)
@@ -174,8 +183,8 @@ func (s *Step) ReadIDs(p *step.Request) error {
 	return nil
 }
 
-// refuse gives batch i an error. It records the batch's sequence numbers, so that the later batches of its producer
-// fail, too. A client with acks=0 would not retry, so its batch is left to the later steps instead.
+// refuse answers batch i with an error code. It records the batch's sequence numbers, so that the later batches of its producer
+// fail, too. A client with acks=0 would not retry, so its batch is not refused: it goes on unchecked, and is counted as such.
 func (s *Step) refuse(p *step.Request, i int, code int16) {
 	part, state := &s.view.Partitions[i], &p.Batches[i]
 	switch {
@@ -187,12 +196,13 @@ func (s *Step) refuse(p *step.Request, i int, code int16) {
 	}
 }
 
-// codeFor returns the error code for a batch whose decision has failed: the broker's refusal, or a retriable one.
+// codeFor returns the Kafka error code for a batch that could not be checked because of err. If the broker has refused the
+// client, that is the broker's own code. Otherwise it is a retriable one, so that the client sends the batch again.
 func (s *Step) codeFor(err error, topic string) int16 {
 	s.client.Log().Debug("can't find out what became of some records; the client gets a retriable error", zap.String("topic", topic), zap.Error(err))
 	code := int16(wire.RequestTimedOut)
 	switch {
-	case errors.Is(err, idtable.ErrNoSchema):
+	case errors.Is(err, idtable.ErrNoSchema): // the Schema Registry did not answer
 		s.report.NoticeNoSchema(topic, err)
 		code = wire.NotEnoughReplicas
 	case errors.Is(err, sarama.ErrUnknownTopicOrPartition), errors.Is(err, ask.ErrNoTopic): // then clients ask for the topic again
@@ -201,8 +211,8 @@ func (s *Step) codeFor(err error, topic string) int16 {
 	return cmp.Or(s.login.CodeOf(err), code)
 }
 
-// NoticeForwarded gives a notice that says why the rules are not applied to a batch with acks=0 that is forwarded
-// unchanged.
+// NoticeForwarded tells the operator why a batch with acks=0 is forwarded without its topic's rule. Either its request is too
+// large for the memory budget, or the rule only observes, and no response will show that the batch is stored.
 func (s *Step) NoticeForwarded(part *wire.ProducePartition, tooLarge bool) {
 	if s.cfg.IDs == nil {
 		return

@@ -12,9 +12,10 @@ import (
 	"github.com/oncegate/oncegate/proxy/step/topics"
 )
 
-// The search for a slot begins at the offset where its partition has ended before. This file finds these offsets.
+// This file finds out where a partition's log ends. Each slot keeps that offset from before its write. If the outcome of the
+// write is unknown, the search for the slot begins there, and need not read the whole log.
 
-// logEnd returns a lower bound for the offset of the partition's next batch.
+// logEnd returns a lower bound for the offset of the partition's next batch. It asks the leader only if none is cached.
 func (j *job) logEnd() (from int64, err error) {
 	at := j.partition()
 	from, known := j.cfg.IDs.LogEnd(at)
@@ -24,7 +25,7 @@ func (j *job) logEnd() (from int64, err error) {
 	}
 	switch {
 	case j.login.IsPassthrough() && errors.Is(err, sarama.ErrTopicAuthorizationFailed):
-		return 0, ask.Forbidden // a user that may write may also list offsets
+		return 0, ask.Forbidden // a user that may write may also list offsets, so this one may not write
 	case err != nil:
 		return 0, err
 	case !known:
@@ -37,8 +38,8 @@ func (j *job) partition() topics.Partition {
 	return topics.Partition{Topic: j.batch.Producer.Topic, Index: j.w.To.Index}
 }
 
-// learnLogEnds asks in one request for the end offsets that some jobs lack. Some clients send only one partition in each
-// request. So it also asks for the other partitions of their topics that have the same leader.
+// learnLogEnds caches the end offsets that some jobs lack, with one request in place of one for each job. Some clients send only
+// one partition in each request. So it also asks for the other partitions of their topics that have the same leader.
 func (s *Step) learnLogEnds(jobs []*job) {
 	var wanted []topics.Partition
 	isKnown := func(at topics.Partition) bool { _, known := s.cfg.IDs.LogEnd(at); return known }
@@ -53,7 +54,7 @@ func (s *Step) learnLogEnds(jobs []*job) {
 	for _, j := range jobs {
 		j.noteWaitForKafka()
 	}
-	for at, end := range jobs[0].broker().ListOffsets(wanted, kafkalog.Newest) {
+	for at, end := range jobs[0].broker().ListOffsets(wanted, kafkalog.Newest) { // all jobs have the same leader
 		if end.ErrorCode == wire.None {
 			s.cfg.IDs.NoteLogEnd(at, end.Offset)
 		}
@@ -63,19 +64,21 @@ func (s *Step) learnLogEnds(jobs []*job) {
 // neighbourPause is how many seconds lie between two questions about a topic's other partitions. The broker may refuse them.
 const neighbourPause = 60
 
-// neighbours returns the partitions of the job's topic that have its leader, unless they were asked for a moment ago.
+// neighbours returns the partitions of the job's topic that have the same leader, so that one request gets all their end offsets.
+// It returns them only once in neighbourPause. If the broker refuses some, not every job should ask for them again.
 func (j *job) neighbours() (all []topics.Partition) {
 	own, now := j.partition(), j.cfg.Clock.Seconds()
 	j.mu.Lock()
-	askedAt, isAsked := j.askedEnds.Get(own.Topic)
-	if isAsked = isAsked && now-askedAt < neighbourPause; !isAsked {
+	askedAt, wasAsked := j.askedEnds.Get(own.Topic)
+	wasAskedRecently := wasAsked && now-askedAt < neighbourPause
+	if !wasAskedRecently {
 		j.askedEnds.Put(own.Topic, now)
 	}
 	j.mu.Unlock()
 	ownLeader, _ := j.cfg.Cluster.Leader(j.batch.Topic, own.Index)
-	for index := int32(0); !isAsked; index++ {
+	for index := int32(0); !wasAskedRecently; index++ {
 		leader, exists := j.cfg.Cluster.Leader(j.batch.Topic, index)
-		if !exists {
+		if !exists { // the topic has no more partitions
 			break
 		}
 		if leader == ownLeader {

@@ -18,8 +18,8 @@ const (
 	fewJobs  = 16
 )
 
-// Memory returns how many bytes the request's ids need, and the jobs of its batches. The request's size does not show that: a few
-// compressed kilobytes can hold many thousand records.
+// Memory returns how many bytes of the memory budget the current request needs for its ids, and for the jobs of its batches. The
+// request's size does not show that: a few compressed kilobytes can hold many thousand records.
 func (s *Step) Memory() (ofIDs, ofJobs int64) {
 	if s.cfg.IDs == nil {
 		return 0, 0
@@ -29,13 +29,14 @@ func (s *Step) Memory() (ofIDs, ofJobs int64) {
 	topicIndex, jobs := -1, int64(0)
 	for i := range s.view.Partitions {
 		part := &s.view.Partitions[i]
-		if part.TopicIndex != topicIndex {
+		if part.TopicIndex != topicIndex { // the first batch of a topic
 			nameUnknown = len(part.Topic) == 0 && s.client.Topics.Name(nil, part.TopicID) == ""
 			rule = s.rules.topicRule(part.Topic, part.TopicID)
 			topicIndex = part.TopicIndex
 		}
 		n := part.Batch.RecordCount
-		if part.Problem == wire.BatchOK && n <= records.MaxRecords && (nameUnknown || s.rules.chooseRule(part, rule).rule != nil) {
+		isReadable := part.Problem == wire.BatchOK && n <= records.MaxRecords
+		if isReadable && (nameUnknown || s.rules.chooseRule(part, rule).rule != nil) {
 			ofIDs += int64(n) * RecordBytes
 			jobs++
 		}

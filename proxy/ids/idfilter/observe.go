@@ -5,9 +5,11 @@ import (
 	"github.com/oncegate/oncegate/proxy/step"
 )
 
-// This file passes the batches that are stored without a slot to the report.
+// This file counts the batches that are stored without a slot, for the operator's report. Either their rule only observes, which
+// means that it counts repeats and skips none. Or their rule has found no id in them.
 
-// Observe counts the stored batches whose rule only observes. r is the broker's response to p, which may be read into sent.
+// Observe counts the repeats in a forwarded request p, for the rules that only observe. r is the broker's response: only the
+// batches that it shows as stored count. p is parsed into sent, unless sent has it already.
 func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse, sent *step.View) {
 	table := s.cfg.IDs
 	if table == nil || p.Version < wire.MinProduce || !table.Rules().Observes() {
@@ -19,26 +21,30 @@ func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse, sent *step.View
 	for j := range r.Partitions {
 		resp := &r.Partitions[j]
 		i := sent.IndexOf(resp, j)
-		if i < 0 || resp.ErrorCode != wire.None || resp.BaseOffset < 0 {
+		isInRequest, isStoredAtOffset := i >= 0, resp.ErrorCode == wire.None && resp.BaseOffset >= 0
+		if !isInRequest || !isStoredAtOffset {
 			continue
 		}
 		s.observe(&p.Batches[i], sent, i, resp.BaseOffset)
 	}
 }
 
-// ObserveWritten is Observe for the batches of p that the writer has stored without a slot. It also counts those in
-// which a rule has found no id. v is the view of p.
+// ObserveWritten counts the batches of p that the writer has stored without a slot. v is the parsed request p.
 func (s *Step) ObserveWritten(p *step.Request, v *step.View) {
 	if s.cfg.IDs == nil {
 		return
 	}
 	for i := range p.Batches {
-		if state := &p.Batches[i]; state.Disposition == step.Stamped && state.WrittenAt >= 0 {
+		state := &p.Batches[i]
+		isStoredByWriter := state.Disposition == step.Stamped && state.WrittenAt >= 0
+		if isStoredByWriter {
 			s.observe(state, v, i, state.WrittenAt)
 		}
 	}
 }
 
+// observe counts batch i of v, which is stored at offset, if it has no ids or its rule only observes. The numbers show the
+// operator which records a rule can't protect, and which it would skip if it were enforced.
 func (s *Step) observe(b *step.Batch, v *step.View, i int, offset int64) {
 	part := &v.Partitions[i]
 	switch rule := s.rules.topicRule(part.Topic, part.TopicID); {

@@ -9,10 +9,12 @@ import (
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 )
 
-// A job that the shared store fails waits for the store's return, whichever call has failed. The later batches of its partition
-// queue behind it, so they keep their order. The core hold says for how long.
+// This file makes a job wait while the shared store is down, whichever call has failed. An error would make the client retry,
+// which can change the order of its records. The later batches of the partition queue behind the job, so they keep their order.
+// Package hold decides how long the job waits.
 
-// outlastOutage is called with the error of a turn. It returns nil if the job may take another turn, since the store is back.
+// outlastOutage waits for the shared store, if a turn has failed because the store is down. If the store is back in time, it
+// returns nil, and the job may take another turn. In all other cases, it returns the turn's error unchanged.
 func (j *job) outlastOutage(failure error) error {
 	if !errors.Is(failure, idtable.ErrStoreDown) {
 		return failure
@@ -22,7 +24,7 @@ func (j *job) outlastOutage(failure error) error {
 	if isFull {
 		j.report.NoticeRule(j.batch.Topic, notice.IDsAreFull)
 	}
-	// With acks=0 or Forward, the user has chosen not to wait. A full memory may stay so for hours.
+	// With acks=0 or IDEMPOTENCY_STORE_DOWN=forward, the user has chosen not to wait. A full memory may stay so for hours.
 	if isFull || j.usesAcks0() || j.cfg.IDs.Forward || !j.awaitReturn() {
 		j.wasRefused.Store(true)
 		return failure
@@ -31,15 +33,17 @@ func (j *job) outlastOutage(failure error) error {
 	// If the lookup itself has failed, the store has withdrawn it, and reserveSlot takes a new slot.
 	if j.batch.LookedUp {
 		j.cfg.IDs.Lookups.Undo(j.client.Ctx, j.batch)
-		if j.hasChosenReplays { // so it has had a turn
-			j.cfg.IDs.Lookups.NextTurn(j.batch, true)
+		if hasHadTurn := j.hasChosenReplays; hasHadTurn {
+			const isLookupStale = true
+			j.cfg.IDs.Lookups.NextTurn(j.batch, isLookupStale)
 		}
 	}
-	j.waits.since = time.Time{} // the ids that the store has lost are read only from now on
+	j.waits.since = time.Time{} // a new time limit, since the ids that the store has lost are read only from now on
 	return nil
 }
 
-// awaitReturn waits while the store is down. It reports whether the store has come back in time.
+// awaitReturn waits while the store is down, and reports whether it has come back in time. Meanwhile the connection reads no more
+// requests, since the backlogs of all waiting connections would use up the memory.
 func (j *job) awaitReturn() bool {
 	j.noteWaitForKafka()
 	j.w.LeaveRound()
@@ -59,14 +63,16 @@ func (j *job) awaitReturn() bool {
 	}
 }
 
-// keepBacklogBehind is called before a job that has waited gets its error. No later batch of the client may overtake its retry.
+// keepBacklogBehind ends the client's connection when a job fails after a long wait, and further requests have followed it. If
+// the store came back now, these would be stored ahead of the job's retry. So the partition's later batches get the same error
+// (Seal). An idempotent client keeps its connection, since its sequence numbers keep the order.
 func (j *job) keepBacklogBehind() {
 	if hold.EndsConnection(j.held(), j.cfg.IDs.Lookups.Outage()) && j.w.Seal() {
 		j.client.Conn.StopReading()
 	}
 }
 
-// held describes the job for the core.
+// held returns the facts by which package hold decides whether the job keeps waiting or fails.
 func (j *job) held() hold.Batch {
 	return hold.Batch{
 		Age:            j.cfg.Clock.Now() - j.w.Parts[0].Request.Since,
@@ -81,19 +87,23 @@ func (j *job) held() hold.Batch {
 // errLateForIDs is the error of a job that may wait no longer for the ids that are read after an outage or a loss.
 var errLateForIDs = errors.New("the ids that may have been lost are not read yet")
 
+// errEarlierBatchRefused is the error of a batch without ids that must not overtake a refused batch.
 var errEarlierBatchRefused = errors.New("earlier records with ids were refused, since the store is down")
 
-// mustRefuseBehind reports whether the connection's last batch with ids was refused because of the store, which is still down or full.
-// A batch without ids must not overtake it: the retry of an older value would undo a tombstone.
+// mustRefuseBehind reports whether a batch without ids must be refused, although it needs no store. That is so if the
+// connection's last batch with ids was refused, and the store is still down or full. Otherwise a tombstone could overtake the
+// retry of an older value, and that value would undo it.
 func (s *Step) mustRefuseBehind() bool {
 	if !s.wasRefused.Load() {
 		return false
 	}
 	stats := s.cfg.IDs.Stats()
-	return stats.StoreDown || stats.MemoryFill >= 1
+	isMemoryFull := stats.MemoryFill >= 1
+	return stats.StoreDown || isMemoryFull
 }
 
-// noteAdmitted is called when the store has taken a lookup. That ends a refusal, unless the memory is full: it still admits repeats.
+// noteAdmitted records that a lookup has succeeded, so that the connection's batches without ids are no longer refused. While the
+// memory for ids is full (MemoryFill is 1), a success proves nothing: repeats still pass, but new ids don't.
 func (s *Step) noteAdmitted() {
 	if s.wasRefused.Load() && s.cfg.IDs.Stats().MemoryFill < 1 {
 		s.wasRefused.Store(false)

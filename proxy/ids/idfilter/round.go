@@ -12,10 +12,14 @@ import (
 	"github.com/oncegate/oncegate/proxy/writer"
 )
 
-// This file has the first half of a turn, up to its verdict. The jobs that begin together are a round. They take the first half
-// of their first turns together, and so share their round trips to the store and to the broker.
+// This file has the first half of a turn: it reserves a slot, looks the ids up, and gets the verdict if it can. The jobs that
+// begin together are a round. They take the first half of their first turns together, and so share their round trips to the store
+// and to the broker.
+//
+// To verify a topic is to ask the broker whether it still has the same topic id, and whether the user may write there.
 
-// Filter implements writer.Owner.
+// Filter decides on the jobs of a round, which have the same leader, and writes their new records. It returns when all have
+// ended. After their shared lookup, the jobs run concurrently.
 func (s *Step) Filter(round []*writer.Job) {
 	var jobs []*job
 	for _, w := range round {
@@ -32,7 +36,8 @@ func (s *Step) Filter(round []*writer.Job) {
 	}
 	var running sync.WaitGroup
 	for n, j := range jobs {
-		if run := func() { j.end(j.takeTurns()) }; n == len(jobs)-1 {
+		run := func() { j.end(j.takeTurns()) }
+		if isLast := n == len(jobs)-1; isLast { // this saves a goroutine
 			run()
 		} else {
 			running.Go(run)
@@ -46,7 +51,8 @@ func those(jobs []*job, is func(*job) bool) []*job {
 	return slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !is(j) })
 }
 
-// openTurn gives the job a turn, unless it has got one in its round.
+// openTurn takes the job through the first half of a turn alone, unless it has got a turn with its round. It tries again if a
+// lookup is dropped, since the store may have lacked ids.
 func (j *job) openTurn() error {
 	for j.turn == nil {
 		if j.needsLookup() {
@@ -61,9 +67,10 @@ func (j *job) openTurn() error {
 	return nil
 }
 
-// openTurns takes some jobs through the first half of a turn. None may have a turn, or a reason to wait before its lookup.
+// openTurns looks up the ids of some jobs in one call, begins each job's turn, and verifies the topics where needed. No job may
+// have a turn already, or a reason to wait before its lookup.
 //
-// A job stays without a turn if its lookup may lack ids. So it does if it would hold up the others.
+// A job stays without a turn if the store may have lacked ids, or if it would hold up the others. It then tries again alone.
 func (s *Step) openTurns(jobs []*job) (failure error) {
 	if err := s.lookUp(those(jobs, (*job).needsLookup)); err != nil {
 		return err
@@ -71,13 +78,13 @@ func (s *Step) openTurns(jobs []*job) (failure error) {
 	if err := s.prepareReplays(those(jobs, (*job).needsReplays)); err != nil {
 		return err
 	}
-	var broker *ask.Broker // it asks once for each topic
+	var broker *ask.Broker // the jobs share it, so that it asks only once for each topic
 	for _, j := range jobs {
-		if j.needsLookup() {
+		if j.needsLookup() { // its lookup was dropped
 			continue
 		}
 		if j.needsReplays() && j.mustCompareForReplays() {
-			if len(jobs) > 1 {
+			if len(jobs) > 1 { // it must read originals from Kafka, which may take long
 				continue
 			}
 			if err := j.compareForReplays(); err != nil {
@@ -96,14 +103,18 @@ func (s *Step) openTurns(jobs []*job) (failure error) {
 	return failure
 }
 
+// needsLookup reports whether the store must be asked for the job's ids, for the first time or again.
 func (j *job) needsLookup() bool { return !j.batch.LookedUp }
 
-// needsReplays reports whether the job is ready to find the repeats that must be stored again. That is done only once, since later
-// turns would find the batch's own records stored.
+// needsReplays reports whether the job should now choose its replays, the repeats that must be stored again. That needs the
+// lookup. It is done only once, since later turns would find the batch's own records stored.
 func (j *job) needsReplays() bool { return j.batch.LookedUp && !j.hasChosenReplays }
 
-// beginTurn begins a turn for a job that is looked up. The turn gets its verdict at once if no id is stored, as usual, or if the
-// job is a comeback. Otherwise the topic must be verified first.
+// beginTurn sets j.turn for a job whose ids are looked up. Usually none of them is stored, and the turn gets its verdict at once.
+// A stored id may belong to a topic that was deleted since, so then the verdict waits until the topic is verified.
+//
+// The exception is a comeback: a retry whose earlier attempt has finished records after the client had left. It gets its verdict
+// at once if it can, since a further round trip could make it too slow again.
 func (j *job) beginTurn() {
 	table, batch := j.cfg.IDs, j.batch
 	if j.needsReplays() {
@@ -114,7 +125,8 @@ func (j *job) beginTurn() {
 	t.core, j.turn = j.progress.Begin(t), t
 	hasVerdict := table.SubmitIfNoneStored(batch, j.mayBeForgotten)
 	if !hasVerdict && j.progress.IsComeback() {
-		hasVerdict = table.SubmitIfCompared(batch, j.mayBeForgotten) == nil
+		missingOriginals := table.SubmitIfCompared(batch, j.mayBeForgotten)
+		hasVerdict = missingOriginals == nil
 	}
 	if hasVerdict {
 		t.takeVerdict()
@@ -124,12 +136,13 @@ func (j *job) beginTurn() {
 // errNewTopic says that the job's topic was created again. The next job reads the ids again.
 var errNewTopic = errors.New("the topic was created again")
 
-// verify asks whether the job's topic is still the same, and whether the user may write there.
+// verify asks the broker whether the job's topic is still the same, and whether the user may write there. If not, it returns an
+// error. A batch of repeats never reaches the broker, so without this check it would be acknowledged in both cases.
 func (j *job) verify(broker *ask.Broker) error {
 	name := []byte(j.batch.Topic)
 	err := broker.Verify(&wire.ProducePartition{Topic: name, Index: j.w.To.Index})
 	if errors.Is(err, ask.Forbidden) {
-		j.ask.Doubt()
+		j.ask.Doubt() // the connection's cached rights are outdated
 	}
 	if err != nil {
 		return err
@@ -144,5 +157,5 @@ func (j *job) verify(broker *ask.Broker) error {
 	return errNewTopic
 }
 
-// broker returns a way to ask the job's leader.
+// broker returns a Broker that sends its requests to the leader of the job's partition. Unlike j.ask, a job may send with it.
 func (j *job) broker() *ask.Broker { return j.ask.Via(j.ctx, j.w.Ask) }
