@@ -8,36 +8,39 @@ import (
 	"github.com/oncegate/oncegate/dedup/ids"
 )
 
-// Before a slow store, a client times out, and sends its batches again over a new connection. The old one still has them. If
-// both claimed the ids, each timeout would double the store's work, and so cause the next. Hence a batch waits for one that is
-// claiming the same ids. It then finds them in the near cache. This is a matter of cost: two claims do no harm.
+// This file lets a batch wait while another batch claims the same ids in a shared store. That other batch's work is an "attempt".
+//
+// If the store is slow, a client times out, and sends its batches again over a new connection. The old connection still has them.
+// If both claimed the ids, each timeout would double the store's work, and so cause the next. After its wait, the second batch
+// finds the ids in this process's cache. This only saves work: two claims do no harm.
 
-// minAttempt is how many records are worth a wait.
+// minAttempt is how many records a batch needs to be worth a wait.
 const minAttempt = 16
 
 // maxWriteWait limits the wait for the other batch's write, whose connection may hang.
 const maxWriteWait = 2 * time.Second
 
-// Attempt is a batch for which others may wait. But for Await, its methods do nothing if it is nil.
+// Attempt is a batch for which others may wait. Its methods do nothing if it is nil, except for Await.
 type Attempt struct {
 	all     *attempts
 	firsts  []ids.ID // the first id of each part
 	began   time.Time
-	claimed chan struct{} // closed after its first lookup
-	until   time.Time     // how long others wait after that
-	done    <-chan struct{}
+	claimed chan struct{}   // closed after its first lookup
+	until   time.Time       // how long others wait after that
+	done    <-chan struct{} // closed when the batch has its result
 }
 
-// attempts has those of all connections.
+// attempts has the running attempts of all connections, by the first id of each of their parts.
 type attempts struct {
 	mu   sync.Mutex
 	byID map[ids.ID]*Attempt
 }
 
-// BeginAttempt lets nobody wait, since a lookup in memory costs nothing.
+// BeginAttempt returns no attempt. No batch needs to wait for another, since a lookup in memory costs nothing.
 func (m *memoryStore) BeginAttempt(*Batch, <-chan struct{}) (own, other *Attempt) { return nil, nil }
 
-// BeginAttempt gives a batch that has to wait no attempt of its own, so nobody waits in a circle.
+// BeginAttempt returns other if another batch is claiming the same ids, so that b can wait for it. Otherwise it registers and
+// returns b's own attempt. A batch that has to wait gets no attempt, so nobody waits in a circle. A small batch gets neither.
 func (s *sharedStore) BeginAttempt(b *Batch, done <-chan struct{}) (own, other *Attempt) {
 	if len(b.Records) < minAttempt {
 		return nil, nil
@@ -47,7 +50,10 @@ func (s *sharedStore) BeginAttempt(b *Batch, done <-chan struct{}) (own, other *
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, id := range own.firsts {
-		if other := all.byID[id]; other != nil && (other.until.IsZero() || own.began.Before(other.until)) {
+		other := all.byID[id]
+		isClaiming := other != nil && other.until.IsZero()
+		mayBeWriting := other != nil && own.began.Before(other.until)
+		if isClaiming || mayBeWriting {
 			return nil, other
 		}
 	}
@@ -60,7 +66,7 @@ func (s *sharedStore) BeginAttempt(b *Batch, done <-chan struct{}) (own, other *
 	return own, nil
 }
 
-// firstIDs returns the id of each part's first record, if that has one.
+// firstIDs returns the id of each part's first record, if that has one. They are enough to recognise a part that is sent again.
 func (b *Batch) firstIDs() (all []ids.ID) {
 	rest := b.Records
 	for _, count := range b.Parts {
@@ -72,7 +78,8 @@ func (b *Batch) firstIDs() (all []ids.ID) {
 	return all
 }
 
-// Await returns when the attempt is over, when it has had enough time for its write, or when ctx ends.
+// Await waits until the attempt's batch has claimed its ids, and then until it has its result. The second wait ends at a.until,
+// since that batch's write may hang. Both end with ctx.
 func (a *Attempt) Await(ctx context.Context) {
 	select {
 	case <-a.claimed:
@@ -86,7 +93,8 @@ func (a *Attempt) Await(ctx context.Context) {
 	}
 }
 
-// NoteClaimed is called after a lookup. Others wait for the write at most as long as a claim of their own would take.
+// NoteClaimed tells the waiting batches that the attempt's first lookup is over. They now wait for its write, but at most as long
+// as that lookup took. After that, a claim of their own would have been quicker. Later calls do nothing.
 func (a *Attempt) NoteClaimed() {
 	if a == nil || !a.until.IsZero() {
 		return
@@ -97,7 +105,7 @@ func (a *Attempt) NoteClaimed() {
 	close(a.claimed)
 }
 
-// End is called when the batch has its result.
+// End removes the attempt once its batch has a result, so that no further batch waits for it.
 func (a *Attempt) End() {
 	if a == nil {
 		return
@@ -106,7 +114,7 @@ func (a *Attempt) End() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	for _, id := range a.firsts {
-		if a.all.byID[id] == a {
+		if a.all.byID[id] == a { // a later attempt may have taken the id over
 			delete(a.all.byID, id)
 		}
 	}

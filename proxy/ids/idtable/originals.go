@@ -5,24 +5,29 @@ import (
 	"github.com/oncegate/oncegate/internal/ids/originals"
 )
 
-// An id's entry has the digests of the rule that has stored it. A batch under another rule needs the original itself. Only
-// its table learns the result. A shared store keeps its entry, since the other rule may still be running.
+// This file helps to compare a repeat with its "original", the stored record that has the same id.
+//
+// An id's entry in the store has the digests of the rule that has stored it. A batch under another rule can't use them, so it
+// reads the original from Kafka. Only its own table, Batch.Known, learns the new digests. A shared store keeps its entry, since
+// the other rule may still be running.
 
-// storedCopy names an original as its entry does.
+// storedCopy identifies an original by its fingerprint, and by the place that its id's entry names.
 type storedCopy struct {
 	fingerprint uint64
 	partition   int32
 	offset      int64
 }
 
-// MissingOriginals returns the originals that must be looked for before a batch's repeats can be compared.
+// MissingOriginals returns the originals that the caller must read from Kafka, since their entries have another rule's digests.
+// Without them, a repeat can't be told from a conflict.
 func (table *Table) MissingOriginals(b *Batch) []originals.Original {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	return b.redigest()
 }
 
-// redigest gives the table the originals that were found, and returns those that nobody has looked for. The lock is held.
+// redigest gives the batch's table the digests of the originals that were read from Kafka, in place of another rule's. It returns
+// the originals that are needed too, and that nobody has looked for yet. The lock is held.
 func (b *Batch) redigest() (missing []originals.Original) {
 	b.Known.Redigest(b.Records, func(r *ids.Record, entry ids.Place) (uint16, ids.LongSum, bool) {
 		o, wasSought := b.originals[storedCopy{r.Fingerprint, entry.Partition, entry.Offset}]
@@ -34,7 +39,8 @@ func (b *Batch) redigest() (missing []originals.Original) {
 	return missing
 }
 
-// NoteOriginals records the result for each missing original, found or not. None is asked for again.
+// NoteOriginals keeps what the search in Kafka has found: results[n] belongs to missing[n]. It also keeps those that were not
+// found, or the batch would ask for them for ever.
 func (b *Batch) NoteOriginals(missing, results []originals.Original) {
 	if b.originals == nil {
 		b.originals = make(map[storedCopy]originals.Original, len(missing))
@@ -44,28 +50,31 @@ func (b *Batch) NoteOriginals(missing, results []originals.Original) {
 	}
 }
 
-// IsClaimOver is ids.Claim.Over for the batch's verdict, under the lock.
+// IsClaimOver reports whether it is known what the verdict's slot holds. It locks, since another batch may end the claim.
 func (table *Table) IsClaimOver(b *Batch) bool {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	return b.Verdict.Claim.Over()
 }
 
-// Refuses is ids.Table.Refuses for a batch whose ids are looked up, under the lock.
+// Refuses returns the conflicts for which a batch must be refused under conflict=reject, or nil. It claims nothing, so it can be
+// asked before the verdict. The batch's ids must be looked up.
 func (table *Table) Refuses(b *Batch) *ids.Refusal {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	return b.Known.Refuses(b.Records)
 }
 
-// Copies returns the places of an id's stored records, if the ids are in memory. A shared store has only one for each id.
+// Copies returns the places of all stored records with an id, since a message may repeat any of them. It returns none with a
+// shared store, which keeps only one place for each id.
 func (table *Table) Copies(id ids.ID) []ids.Place {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	return table.enforced.Copies(id)
 }
 
-// LikenessOf returns what a second look has found for record i.
+// LikenessOf returns how record i compares with its original by their meaning. Different bytes may mean the same, so this
+// overrules the digests. It returns originals.ByDigest if there was no such comparison.
 func (b *Batch) LikenessOf(i int) originals.Likeness {
 	if b.likenesses == nil {
 		return originals.ByDigest
@@ -73,9 +82,9 @@ func (b *Batch) LikenessOf(i int) originals.Likeness {
 	return b.likenesses[i]
 }
 
-// NoteLikeness records how record i compares with its stored original. That holds for all later turns.
+// NoteLikeness records how record i compares with its original by their meaning, so that later turns need not read that again.
 func (b *Batch) NoteLikeness(i int, l originals.Likeness) {
-	if l == originals.ByDigest {
+	if l == originals.ByDigest { // the default needs no entry
 		return
 	}
 	if b.likenesses == nil {

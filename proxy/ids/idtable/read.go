@@ -11,6 +11,9 @@ import (
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
+// This file reads the ids of a batch's records. A records.Identity says how: which part of a record is its id, and what is
+// compared. An id inside an Avro value needs its schema, so a read may have to wait for the Schema Registry.
+
 var (
 	// ErrUnreadable says that a batch is too large or damaged. A retry can't succeed.
 	ErrUnreadable = errors.New("the batch can't be read")
@@ -18,22 +21,25 @@ var (
 	ErrNoSchema = errors.New("the ids of a batch can't be read yet")
 )
 
-// Identity returns the rule's identity for a topic id, with the Schema Registry.
+// Identity returns the settings with which a rule's ids are read in a topic. They include the topic id, so that a topic that is
+// created again does not inherit the old one's ids.
 func (table *Table) Identity(rule *Rule, topic kafkaid.TopicID) records.Identity {
 	id := rule.Identity(topic)
 	id.Registry = table.Registry
 	return id
 }
 
-// NewBatch returns a batch whose records are not read yet.
+// NewBatch returns a batch with the settings for reading its ids. Its records are not read yet.
 func (table *Table) NewBatch(o Origin) *Batch {
 	b := &Batch{Origin: o}
 	b.Identity = table.Identity(o.Rule, o.TopicID)
+	// With Sequences, an idempotent client's records without an id get one from their sequence numbers, so retries are skipped.
 	b.Identity.Topic, b.Identity.Partition, b.Identity.Sequences = o.Topic, o.Producer.Partition, true
 	table.claims.identify(&b.Identity)
-	// Without a login of its own, Oncegate can write no letter and read no original. So the rule is one with conflict=reject,
-	// which needs neither.
-	if o.Rule.KeepsOnlyConflicts() && !o.Acks0 && o.HasOwnLogin {
+	// If the client logs in itself, Oncegate has no user, so it can't keep a conflict in a letter or read its original. It then
+	// rejects conflicts, as with conflict=reject, which needs neither. A client with acks=0 would not see that error.
+	mustRejectConflicts := o.Rule.KeepsOnlyConflicts() && !o.Acks0 && o.HasOwnLogin
+	if mustRejectConflicts {
 		b.Identity.Compare, b.Identity.Exact = o.Rule.Compare, true
 	}
 	return b
@@ -45,7 +51,8 @@ type Policy struct {
 	IsUnknown   bool // a broker has refused to tell
 }
 
-// SetContent keeps what Read has found in a batch.
+// SetContent copies into b what its verdicts need from the decoded records: ids, timestamps and record keys. So the caller can
+// release got.Batch before b waits in a queue. The topic's policy says whether only the last value of a record key counts.
 func (table *Table) SetContent(b *Batch, got *Reading, policy Policy) {
 	decoded := got.Batch
 	if b.Rule.By == records.ByKey {
@@ -53,19 +60,20 @@ func (table *Table) SetContent(b *Batch, got *Reading, policy Policy) {
 	}
 	b.Records = got.Records
 	b.OldestTimestamp, b.NewestTimestamp = decoded.Times()
-	if b.Rule == WithoutIDs {
+	if b.Rule == WithoutIDs { // this rule only skips an idempotent client's retries, which needs no more
 		return
 	}
 	// A value without an id is an old record only where the last value counts, or may count. Elsewhere it is an event of its own,
 	// however often it comes.
-	lastValueCounts := policy.IsCompacted || b.Rule.Precaution == PrecautionOn
+	lastValueCounts := policy.IsCompacted || b.Rule.Precaution == PrecautionOn // the rule can ask for that on any topic
 	b.ValuesAreOld = lastValueCounts || policy.IsUnknown
-	b.Compacted = lastValueCounts && !b.Identity.OnCompacted // with that option, no record key has two values
+	b.Compacted = lastValueCounts && !b.Identity.OnCompacted // with compacted=enforce, no record key has two values
 	b.readRecordKeys(table, &got.Identified, decoded)
 	b.RetryCounters, b.WithoutID = decoded.Counters(&b.Identity), got.Lacking
 }
 
-// SetUnreadable is SetContent for a batch that is too large or damaged. It is written whole, as if no record had an id.
+// SetUnreadable fills b from the header alone, for a batch that is too large or damaged to decode. Its records get no ids, so the
+// batch is written whole, without a check.
 func (b *Batch) SetUnreadable(h *wire.BatchHeader) {
 	b.Records, b.IsUnreadable, b.OldestTimestamp = make([]ids.Record, h.RecordCount), true, h.BaseTimestamp
 }
@@ -77,14 +85,15 @@ type Reading struct {
 	Whole bool // compaction has removed none of its records
 }
 
-// Read returns the ids of a client's batch. If it has to wait for the Schema Registry, it calls
-// beforeWait first. Its error is ErrUnreadable or ErrNoSchema. The caller must release the result's
-// Batch; see records.Open.
+// Read decodes a client's batch, and returns it with its ids. If it has to wait for the Schema Registry, it calls beforeWait
+// first, so that the caller can send what it has buffered. Its error is ErrUnreadable or ErrNoSchema. The caller must release the
+// result's Batch before it waits for the network, since other batches may need that memory.
 func (table *Table) Read(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
 	return read(ctx, raw, false, id, beforeWait)
 }
 
-// ReadStored returns the ids of a batch from the log. It is like Read, but the result has no Batch.
+// ReadStored returns the ids of a batch from the log, which show what a slot holds. Compaction may have removed some of its
+// records. The result has no Batch, so there is nothing to release. It calls beforeWait before it waits for the Schema Registry.
 func (table *Table) ReadStored(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
 	got, err := read(ctx, raw, true, id, beforeWait)
 	got.Batch.Release()
@@ -100,18 +109,23 @@ var NoWait = func() context.Context {
 	return ctx
 }()
 
-func read(ctx context.Context, raw []byte, stored bool, id *records.Identity, beforeWait func()) (Reading, error) {
-	got, err := readOnce(NoWait, raw, stored, id)
+// read decodes a batch and reads its ids, at first only with the schemas that are known. If one is missing, it calls beforeWait,
+// and reads again with a wait for the Schema Registry. So the usual batch never pays for beforeWait.
+// isFromLog allows a batch from which compaction has removed records.
+func read(ctx context.Context, raw []byte, isFromLog bool, id *records.Identity, beforeWait func()) (Reading, error) {
+	got, err := readOnce(NoWait, raw, isFromLog, id)
 	if !errors.Is(err, context.Canceled) {
 		return got, err
 	}
 	beforeWait()
-	return readOnce(ctx, raw, stored, id)
+	return readOnce(ctx, raw, isFromLog, id)
 }
 
-func readOnce(ctx context.Context, raw []byte, stored bool, id *records.Identity) (got Reading, err error) {
+// readOnce decodes a batch and reads its ids. It waits for missing schemas until ctx ends. isFromLog allows a batch from which
+// compaction has removed records. The caller must release got.Batch, unless there is an error.
+func readOnce(ctx context.Context, raw []byte, isFromLog bool, id *records.Identity) (got Reading, err error) {
 	got.Whole = true
-	if stored {
+	if isFromLog {
 		got.Batch, got.Whole, err = records.OpenStored(raw)
 	} else {
 		got.Batch, err = records.Open(raw)
@@ -120,7 +134,7 @@ func readOnce(ctx context.Context, raw []byte, stored bool, id *records.Identity
 		return Reading{}, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	by := *id
-	by.Sequences = id.Sequences && got.Whole // otherwise a record's index no longer gives its sequence
+	by.Sequences = id.Sequences && got.Whole // after compaction, a record's index no longer gives its sequence number
 	got.Identified, err = got.Batch.ReadIDs(ctx, &by)
 	if err != nil {
 		got.Batch.Release()

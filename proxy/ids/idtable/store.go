@@ -22,23 +22,26 @@ import (
 //
 // They don't share one protocol, since the memory knows more: all ids of a slot, and who has written what into it.
 //
-// Unless a method names another slot, it is about the slot of the batch's verdict.
+// Unless a method names another slot, it is about the slot of the batch's verdict. "The lock" is Table.mu. An id's "window" is
+// how long it is remembered. The store's "epoch" is a number that changes whenever the store may have lost ids.
 
-// BeginWait is called before a store waits for its server. It returns what must be called afterwards.
+// BeginWait records that a write waits for the store's server, so that Kafka is not blamed for that time. Call end after the wait.
 type BeginWait func() (end func())
 
-// Lookups prepares a batch for its verdicts.
+// Lookups finds out whether the ids of a batch are free, pending or stored. Each verdict needs such a lookup.
 type Lookups interface {
-	// BeginAttempt is called before a batch's first lookup. It returns another batch's attempt if this one should wait for that,
-	// and call again. Otherwise it may return the batch's own. done is closed when the batch has its result.
+	// BeginAttempt keeps two batches from claiming the same ids at once, which would double the store's work. It returns other if
+	// the batch should wait for that attempt, and then call again. Otherwise it may return own, for which later batches wait.
+	// Call it before the batch's first lookup, and close done when the batch has its result.
 	BeginAttempt(b *Batch, done <-chan struct{}) (own, other *Attempt)
-	// LookUp makes some batches ready for a verdict. Each must have its NewSlot. With Config.Forward, it returns how many records
-	// get stored unchecked because the store is down.
+	// LookUp gives each batch a table that knows its ids, in Batch.Known. Each batch must have its NewSlot. With Config.Forward,
+	// an outage of the store is no error, and unchecked is the number of records that get stored without a check.
 	LookUp(ctx context.Context, all []*Batch, wait BeginWait) (unchecked int, err error)
-	// NextTurn is called after a turn that is not the last, and finds out whether the batch needs another lookup. isStale says
-	// that other batches may have stored or freed its ids meanwhile.
+	// NextTurn prepares a batch for a further turn, and clears Batch.LookedUp if that needs another lookup. isStale says that
+	// other batches may have stored or freed its ids meanwhile.
 	NextTurn(b *Batch, isStale bool)
-	// Reconsider is NextTurn for a batch that was to be refused, and has learnt what a slot of its conflicts holds.
+	// Reconsider prepares a batch that was to be refused for a new verdict. The batch has conflicted with pending ids, and has
+	// now learnt what their slot holds. Reconsider clears Batch.LookedUp if the new verdict needs another lookup.
 	Reconsider(b *Batch)
 	// Undo drops a batch's lookup. The ids that it has claimed for its NewSlot are free, unless somebody has begun to write them.
 	Undo(ctx context.Context, b *Batch)
@@ -48,60 +51,65 @@ type Lookups interface {
 
 // Slots counts who writes into a slot, so that ids are freed only if no copy can be there.
 type Slots interface {
-	// AddWriter counts the batch as a writer, before it writes. It reports whether the slot is still open; see ids.Writers.
+	// AddWriter counts the batch as a writer of the slot, before it writes. It reports whether the slot is still open. Nothing
+	// may be written into a closed slot, since its ids are free again.
 	AddWriter(ctx context.Context, b *Batch) (isOpen bool, err error)
-	// Tell passes on how a turn has ended. It must be called before the client gets an error, and it may wait. After ending.Free,
-	// it reports whether the slot's ids are free.
+	// Tell takes the batch off the slot's writers if news says that no copy of it can be there. It reports whether ending.Free
+	// has freed the slot's ids. It may wait, and must be called before the client gets an error.
 	Tell(ctx context.Context, b *Batch, news ending.News) (isFree bool)
-	// Close closes the slot if it has no writers, and reports whether it is closed.
+	// Close closes the slot if it has no writers, and reports whether it is closed. A closed slot is empty, and stays so.
 	Close(ctx context.Context, b *Batch) (isClosed bool, err error)
-	// WritesAllClaimed reports whether a verdict that is not Sure writes all records that were claimed for its slot.
+	// WritesAllClaimed reports whether the verdict writes all records that were claimed for its slot. The broker's success then
+	// proves what the slot holds, so a user without the right to read can retry. It is only for a verdict that is not Sure.
 	WritesAllClaimed(ctx context.Context, b *Batch) (bool, error)
 	// IsExpired reports whether the slot's ids have been pending for longer than their window. The batch's records are then new
 	// messages.
 	IsExpired(b *Batch) bool
 	// CountFailedSearch counts a search that has not shown what the slot holds. It reports whether to give up.
 	CountFailedSearch(c *ids.Claim) (giveUp bool)
-	// Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one.
+	// Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one. These may be
+	// stored twice, which is better than a loss.
 	Abandon(b *Batch) int
 }
 
-// Rivals knows who else writes into a batch's slot; see dedup/turn.
+// Rivals knows who else writes into a batch's slot. With a rival, the broker's success does not prove whose content is stored.
 type Rivals interface {
 	// OwnsSlot reports whether the batch has claimed the slot itself. Otherwise it is a rival.
 	OwnsSlot(b *Batch) bool
-	// Add is called before a rival writes.
+	// Add records that the batch is a rival, before it writes. The slot's owner learns that from Ask.
 	Add(b *Batch)
-	// Known returns what this process knows of the slot's writes. It does not wait.
+	// Known returns how the slot's writes differ from each other, as far as this process knows. It does not wait.
 	Known(b *Batch) ids.Rivalry
-	// Ask is for a batch that has written into its own slot. The result reports whether the slot may hold a rival's record for an
-	// id. It may take a round trip.
+	// Ask returns a function that reports whether the slot may hold a rival's record for an id. owner has claimed the slot, and
+	// has written into it. Ask may take a round trip.
 	Ask(ctx context.Context, owner *Batch) func(ids.ID) bool
 }
 
-// claims follows the claims that the core makes and ends.
+// claims tells a store about each stage of a claim, from reading the ids to saving the outcome.
 type claims interface {
-	// identify completes the identity with which a batch's ids are read.
+	// identify adapts the settings with which a batch's ids are read to this store.
 	identify(id *records.Identity)
-	// beginTurn is called before a batch's first verdict in each turn.
+	// beginTurn notes which records have no id, before the turn's verdict may give them synthetic ones.
 	beginTurn(b *Batch)
-	// sending is called before the records of a verdict are written.
+	// sending remembers which ids the verdict's slot gets, before they are written.
 	sending(b *Batch)
 	// leaveUnused removes the batch from the writers of the slots that it has claimed, and not written into.
 	leaveUnused(b *Batch)
 	// registerTopic tells the store the name and the window of the topic with this id. The lock is held.
 	registerTopic(topicID kafkaid.TopicID, b *Batch)
-	// save saves the outcome of a claim that is over. For fromResponse, see Table.settle. The lock is held.
+	// save saves which ids of a finished claim are stored, and which are free again. fromResponse says that the broker's response
+	// alone has decided that. The lock is held.
 	save(b *Batch, c *ids.Claim, fromResponse bool)
 }
 
-// lastValues keeps what dedup/replay needs for the last value of a record key. But for readBarriers, the lock is held.
+// lastValues keeps the barriers and the unresolved ids. dedup/replay needs them, so that each record key ends with the value that
+// was sent last. The caller holds the lock, except for readBarriers.
 type lastValues interface {
-	// readBarriers gets the barriers that barrierOf needs.
+	// readBarriers fetches the barriers of some batches' repeats, so that barrierOf need not wait.
 	readBarriers(ctx context.Context, all []*Batch, wait BeginWait) error
 	// barrierOf returns the barrier of a record key in the batch's partition.
 	barrierOf(b *Batch, recordKey uint64) replay.Barrier
-	// saveBarriers saves some openings or some closings. Table.barriers has them already.
+	// saveBarriers saves changes that either all open barriers, or all close them. Table.barriers has them already.
 	saveBarriers(b *Batch, all []replay.Change)
 	// saveUnresolved saves that some free ids are unresolved, for the next process.
 	saveUnresolved(b *Batch, free []replay.ShortID)
@@ -114,15 +122,17 @@ type lastValues interface {
 type entries interface {
 	// find returns what the store holds for some ids, or nil for each that it lacks.
 	find(ctx context.Context, wanted []refill.ID) ([]*ids.Held, error)
-	// peek is Table.Peek for the entries that the process does not hold itself.
+	// peek returns the shared store's entry for the first of a batch's records that has one, or nil. It also reads the barrier
+	// of recordKey, unless that is 0. The memory store returns nil, since Table.Peek searches the memory itself.
 	peek(ctx context.Context, b *Batch, recordKey uint64) (*redisstore.Entry, error)
-	// epoch changes whenever the store may have lost ids.
+	// epoch returns a number that changes whenever the store may have lost ids.
 	epoch() uint64
 }
 
 // status says how many ids the store has, and since when it has all. Times are in milliseconds.
 type status interface {
-	// stats takes the states of the topics that are filled. isListed is false until these are known.
+	// stats returns the store's figures. filled has the states of the topics whose ids are read from Kafka into the store.
+	// isListed is false until these topics are known.
 	stats(filled []filling.State, isListed bool) Stats
 	// saveUnchecked records that records are written to a topic without a check of their ids.
 	saveUnchecked(topicID kafkaid.TopicID)
@@ -135,9 +145,10 @@ type status interface {
 	count(share *ids.Share) int
 	// completeSince returns since when the store itself has lost no id.
 	completeSince(now int64) int64
-	// wholeSince returns since when a rule has all ids, given that time for this process, and for each of its topics.
+	// wholeSince returns since when the store has all ids of a rule. own is that time as this process knows it, and topics has
+	// it for each of the rule's topics.
 	wholeSince(own int64, topics []int64) int64
-	// beforeNewRules is called before the rules' shares of the memory change.
+	// beforeNewRules notes which ids the old rules' windows have ended, since a longer window does not bring them back.
 	beforeNewRules(now int64)
 }
 
@@ -145,15 +156,15 @@ type status interface {
 type refills interface {
 	// fillingConfig returns the filler's settings, without the rules.
 	fillingConfig() filling.Config
-	// takes reports whether a topic is read, as far as its rule tells.
+	// takes reports whether this store wants a topic's ids read from Kafka, as far as the topic's rule tells.
 	takes(t *filling.Topic) bool
-	// takesLastValues reports whether a topic is read on which the last value of a record key counts.
+	// takesLastValues reports whether it also wants those of a topic on which only the last value of a record key counts.
 	takesLastValues() bool
-	// followClock is called at each sweep. The lock is held.
+	// followClock has topics read again whose ids were forgotten while the clock was ahead. Each sweep calls it, under the lock.
 	followClock(now int64)
 }
 
-// store is what each of the two implements. Only Table.use sees it whole.
+// store is all that memoryStore and sharedStore implement. Only Table.use sees it whole.
 type store interface {
 	Lookups
 	Slots

@@ -15,6 +15,12 @@ import (
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
 )
 
+// This file is the store that several Oncegates share. A lookup claims a batch's ids in the server. The batch then gets its own
+// ids.Table, Batch.Known, which knows only the server's answers about these ids.
+//
+// The server also counts the writers of each slot. The batch that has claimed a slot is its first writer. A slot without writers
+// can be closed: it stays empty, and its ids are free again. An id's "window" is how long it is remembered.
+
 // sharedStore is the store of several Oncegates. The ids are in a server that speaks the Redis protocol.
 type sharedStore struct {
 	table    *Table
@@ -23,24 +29,30 @@ type sharedStore struct {
 	attempts attempts
 }
 
-// ErrStoreDown is a part of each error that comes from a shared store that is down or full.
+// ErrStoreDown is wrapped by each error that comes from a shared store that is down or full.
 var ErrStoreDown = redisstore.ErrDown
 
+// open prepares the store, and arranges that this process's barriers are restored if the server loses data.
 func (s *sharedStore) open() error {
-	s.searches.Min = maxRemembered / 2
+	s.searches.Min = maxRemembered / 2 // the map holds up to twice its Min
 	s.server.SetOwnBarriers(s.ownBarriers)
-	s.table.makeTable(1) // the table holds only the rules' windows
+	s.table.makeTable(1) // room for one id, since this memory holds only the rules' windows
 	return nil
 }
 
 func (s *sharedStore) shutDown() { s.server.Close() }
 
+// LookUp claims the free ids of some batches for their NewSlots, and builds each batch's table from the server's answers. One
+// request does both, so that two Oncegates can't both take an id for new.
+//
+// It fails if the server is down, unless the user has chosen Config.Forward. Then the records that are not known to be stored
+// lose their ids, so that they are written without a check. unchecked is their number.
 func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, wait BeginWait) (unchecked int, err error) {
 	defer wait()()
 	now := time.Now().UnixMilli()
 	claims := make([]*redisstore.Batch, len(all))
 	for i, b := range all {
-		s.table.openEarly(b)
+		s.table.openEarly(b) // the barriers of its tombstones
 		claims[i] = &redisstore.Batch{Records: b.recordsToClaim(), Slot: b.NewSlot, At: now, Window: s.table.WindowOf(b.Rule)}
 		claims[i].NeedsAnswer = !s.table.Forward
 		claims[i].IsFilled = s.table.Rebuild
@@ -50,7 +62,7 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, wait BeginWait) 
 	isDown := err != nil
 	if isDown && (!s.table.Forward || ctx.Err() != nil) {
 		for i, b := range all {
-			b.Claimed = claims[i].Unsure
+			b.Claimed = claims[i].Unsure // the claim may have reached the server
 		}
 		return 0, err
 	}
@@ -62,7 +74,10 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, wait BeginWait) 
 			s.saveUnchecked(b.TopicID)
 		}
 		b.takeUnresolved(held, now)
-		b.hasRepeats = slices.ContainsFunc(held, func(h ids.Held) bool { return h.Stored || h.At != 0 && h.Slot != b.NewSlot })
+		b.hasRepeats = slices.ContainsFunc(held, func(h ids.Held) bool {
+			isPendingElsewhere := h.At != 0 && h.Slot != b.NewSlot
+			return h.Stored || isPendingElsewhere
+		})
 		b.LookedUp = true
 		b.LookedUpAt = now
 		b.claimedIn = redisstore.ClaimedIn(claims[i])
@@ -75,23 +90,30 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, wait BeginWait) 
 	return unchecked, nil
 }
 
+// identify makes the ids that come from sequence numbers safe to share. No Oncegate knows all ids of a slot, so equal records are
+// then recognised only in a retry of the same batch.
 func (s *sharedStore) identify(id *records.Identity) { id.Shared = true }
 
+// beginTurn notes which records have no id. The verdict may give them synthetic ids, which must never reach a lookup.
 func (s *sharedStore) beginTurn(b *Batch) { b.withoutDigest.note(b) }
 
+// NextTurn prepares a batch for a further turn. It keeps the lookup if the batch's table knows the next slot, unless isStale says
+// that other batches may have changed its ids. With a new claim in each turn, the records might never come together in one slot.
 func (s *sharedStore) NextTurn(b *Batch, isStale bool) {
 	s.table.mu.Lock()
-	s.table.repeatRaced(b)
+	s.table.repeatRaced(b) // a value that another batch has stored too early is stored again
 	s.table.mu.Unlock()
-	b.withoutDigest.reset(s.table, b)
+	b.withoutDigest.reset(s.table, b) // removes the synthetic ids that were not stored
 	b.LookedUp = !isStale && b.canSkipLookup()
 }
 
-// Reconsider keeps the lookup if the batch is still refused, or needs no new claim.
+// Reconsider prepares a new verdict for a batch that has conflicted with pending ids, and now knows what their slot holds. Ids
+// that have become free need a claim, so it asks for another lookup. It does not if the next slot is known, or a conflict remains.
 func (s *sharedStore) Reconsider(b *Batch) {
 	b.LookedUp = b.canSkipLookup() || b.Known.Refuses(b.Records) != nil
 }
 
+// Undo drops the batch's lookup, and frees the ids that it has claimed. Otherwise they would stay pending in an unused slot.
 func (s *sharedStore) Undo(ctx context.Context, b *Batch) {
 	s.release(ctx, b)
 	b.LookedUp = false
@@ -99,6 +121,8 @@ func (s *sharedStore) Undo(ctx context.Context, b *Batch) {
 
 func (s *sharedStore) Outage() hold.Outage { return redisstore.OutageOf(s.server) }
 
+// AddWriter counts the batch as a writer of its verdict's slot, so that nobody frees ids that it may store. It reports whether
+// the slot is still open. A slot without writers in another partition is closed instead, so the records go to their own partition.
 func (s *sharedStore) AddWriter(ctx context.Context, b *Batch) (isOpen bool, err error) {
 	slot := b.Verdict.Claim.Slot
 	if isCounted := b.UseSlot(slot); isCounted {
@@ -109,12 +133,16 @@ func (s *sharedStore) AddWriter(ctx context.Context, b *Batch) (isOpen bool, err
 	return writers != ids.Closed, err
 }
 
-// Tell does nothing for ending.Withdraw. Table.GiveUp removes the batch from the writers of the slots that it has claimed.
+// Tell takes the batch off the writers of a slot, if news says that no copy of it can be there. The ids can then become free, so
+// that a corrected message can be stored. Tell reports whether ending.Free has freed them.
+//
+// It ignores ending.Withdraw, which says that nothing was sent. Table.GiveUp leaves such slots when the batch fails.
 func (s *sharedStore) Tell(ctx context.Context, b *Batch, news ending.News) (isFree bool) {
 	switch c := b.Verdict.Claim; {
-	case news == ending.Release:
+	case news == ending.Release: // the batch is rejected or split before its write
 		s.release(ctx, b)
-	case news == ending.Free && c.Slot == b.NewSlot: // an older slot may be filled by a release that does not count its writers
+	case news == ending.Free && c.Slot == b.NewSlot: // the broker has refused the write for good
+		// Only the new slot is freed. An older one may be filled by a version of Oncegate that does not count its writers.
 		return s.free(context.Background(), b, c.Slot, c.At)
 	case news == ending.Free, news == ending.Leave:
 		s.leave(b, c.Slot)
@@ -122,6 +150,7 @@ func (s *sharedStore) Tell(ctx context.Context, b *Batch, news ending.News) (isF
 	return false
 }
 
+// leaveUnused takes a failed batch off the writers of the slots that it has claimed and not written. Others can then close them.
 func (s *sharedStore) leaveUnused(b *Batch) {
 	for _, slot := range b.unusedSlots {
 		s.leave(b, slot)
@@ -134,6 +163,7 @@ func (s *sharedStore) leave(b *Batch, slot ids.Slot) {
 	s.changeWriters(context.Background(), b, slot, ids.Writers.Leave)
 }
 
+// Close closes the verdict's slot if it has no writers, and reports whether it is closed. The caller then knows that it is empty.
 func (s *sharedStore) Close(ctx context.Context, b *Batch) (isClosed bool, err error) {
 	writers, err := s.changeWriters(ctx, b, b.Verdict.Claim.Slot, ids.Writers.Close)
 	return writers == ids.Closed, err
@@ -149,8 +179,8 @@ func (s *sharedStore) release(ctx context.Context, b *Batch) {
 	s.free(ctx, b, b.NewSlot, b.LookedUpAt)
 }
 
-// free removes the batch from the writers of a slot that it has claimed at a time. If it was the only one, free closes the
-// slot, frees its ids, and returns true.
+// free removes the batch from the writers of a slot. If it was the only one, free closes the slot, frees its ids, and returns
+// true. at is the time of the batch's claim, in milliseconds. The server frees only ids that still have this claim.
 func (s *sharedStore) free(ctx context.Context, b *Batch, slot ids.Slot, at int64) bool {
 	writers, err := s.changeWriters(ctx, b, slot, func(w ids.Writers) ids.Writers { return w.Leave().Close() })
 	if err != nil || writers != ids.Closed {
@@ -160,20 +190,25 @@ func (s *sharedStore) free(ctx context.Context, b *Batch, slot ids.Slot, at int6
 	return true
 }
 
-func (s *sharedStore) changeWriters(ctx context.Context, b *Batch, slot ids.Slot, change func(ids.Writers) ids.Writers) (ids.Writers, error) {
+// changeWriters changes the server's count of a slot's writers atomically, and returns the new count.
+func (s *sharedStore) changeWriters(
+	ctx context.Context, b *Batch, slot ids.Slot, change func(ids.Writers) ids.Writers,
+) (ids.Writers, error) {
 	count := redisstore.WriterCount{Slot: slot, Window: s.table.WindowOf(b.Rule), Change: change}
 	err := s.server.CountWriters(ctx, &count)
 	return count.Result, err
 }
 
-// Abandon ends the whole claim, since the batch's table knows only the batch's own ids.
+// Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one. It frees the whole
+// claim in the batch's table, which has only the batch's own ids. The server keeps them pending until a second copy is stored.
 func (s *sharedStore) Abandon(b *Batch) int {
 	b.noteUnresolvedSlot()
 	s.table.SettleByFingerprints(b, nil, unknownOffset)
 	return len(b.Verdict.Claim.Records())
 }
 
-// CountFailedSearch counts by slot, since each batch has its own claim for that slot.
+// CountFailedSearch counts a search of the log that has not shown what a slot holds, and reports whether to give the slot up. It
+// counts by slot, since each retry gets a new ids.Claim, whose count would start at 0.
 func (s *sharedStore) CountFailedSearch(c *ids.Claim) bool {
 	s.table.mu.Lock()
 	defer s.table.mu.Unlock()
@@ -183,15 +218,18 @@ func (s *sharedStore) CountFailedSearch(c *ids.Claim) bool {
 	return c.Searches >= receipts.MaxSearches
 }
 
-// IsExpired can be true after a kill. A client gets its success before the server is told. If Oncegate dies
-// in between, the ids stay pending.
+// IsExpired reports whether the ids in the verdict's slot were claimed more than a window ago, so that the batch's records are
+// new messages. Such claims remain after a kill, since a client gets its success before the server is told.
 //
-// A repeat that finds such an id within its window records it as stored, for another window. So it counts for at most twice
-// the window. Under a rule that does not end on time, it always counts.
+// A repeat that finds such an id within its window records it as stored, for another window. So the id counts for at most twice
+// the window. A claim never expires unless Rule.EndsOnTime says that the user relies on the window's end.
 func (s *sharedStore) IsExpired(b *Batch) bool {
 	return b.Rule.EndsOnTime() && time.Since(time.UnixMilli(b.Verdict.Claim.At)) > s.table.WindowOf(b.Rule)
 }
 
+// save tells the server which ids of a finished claim are stored, and which are free, so that other Oncegates need not read the
+// slot. An unresolved id is not freed: it stays pending in its old slot until a later claim has stored its second copy.
+// fromResponse says that the broker's response alone has decided, which allows a cheaper update. The lock is held.
 func (s *sharedStore) save(b *Batch, c *ids.Claim, fromResponse bool) {
 	window := s.table.WindowOf(b.Rule)
 	if !b.isUnresolved(c.Slot) {
@@ -202,5 +240,5 @@ func (s *sharedStore) save(b *Batch, c *ids.Claim, fromResponse bool) {
 	}
 }
 
-// registerTopic has nothing to do, since each claim carries its window.
+// registerTopic does nothing. The server needs no window for a topic, since each claim carries its own.
 func (s *sharedStore) registerTopic(kafkaid.TopicID, *Batch) {}
