@@ -25,7 +25,7 @@ import (
 // Unless a method names another slot, it is about the slot of the batch's verdict. "The lock" is Table.mu. An id's "window" is
 // how long it is remembered. The store's "epoch" is a number that changes whenever the store may have lost ids.
 
-// BeginWait records that a write waits for the store's server, so that Kafka is not blamed for that time. Call end after the wait.
+// BeginWait records that a write waits for the store's server, so that Kafka is not blamed for that time. Call end afterwards.
 type BeginWait func() (end func())
 
 // Lookups finds out whether the ids of a batch are free, pending or stored. Each verdict needs such a lookup.

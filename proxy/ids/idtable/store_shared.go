@@ -108,7 +108,7 @@ func (s *sharedStore) NextTurn(b *Batch, isStale bool) {
 }
 
 // Reconsider prepares a new verdict for a batch that has conflicted with pending ids, and now knows what their slot holds. Ids
-// that have become free need a claim, so it asks for another lookup. It does not if the next slot is known, or a conflict remains.
+// that have become free need a claim, so it asks for another lookup, unless the next slot is known or a conflict remains.
 func (s *sharedStore) Reconsider(b *Batch) {
 	b.LookedUp = b.canSkipLookup() || b.Known.Refuses(b.Records) != nil
 }
@@ -122,7 +122,7 @@ func (s *sharedStore) Undo(ctx context.Context, b *Batch) {
 func (s *sharedStore) Outage() hold.Outage { return redisstore.OutageOf(s.server) }
 
 // AddWriter counts the batch as a writer of its verdict's slot, so that nobody frees ids that it may store. It reports whether
-// the slot is still open. A slot without writers in another partition is closed instead, so the records go to their own partition.
+// the slot is still open. A slot without writers in another partition is closed instead, so the records get a new one.
 func (s *sharedStore) AddWriter(ctx context.Context, b *Batch) (isOpen bool, err error) {
 	slot := b.Verdict.Claim.Slot
 	if isCounted := b.UseSlot(slot); isCounted {
