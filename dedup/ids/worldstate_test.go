@@ -43,7 +43,7 @@ func (w *world) clone() *world {
 	return &n
 }
 
-// id returns a text that is different for different states. It leaves out what can't matter any
+// key returns a text that is different for different states. It leaves out what can't matter any
 // more. Otherwise there would be no end of states.
 func (w *world) key() string {
 	d := description{text: make([]byte, 0, 256), ids: make([]int64, 1, 16), world: w}

@@ -116,7 +116,7 @@ type Memory struct {
 	values     entries[value]
 	failed     recent.Map[attempt, uint64]   // the number that the record had
 	unsettled  recent.Map[ID, scope]         // failed records whose offset an entry still waits for
-	unresolved recent.Map[ShortID, struct{}] // see SaveUnresolved
+	unresolved recent.Map[ShortID, struct{}] // see NoteUnresolved
 	skipped    recent.Map[entryKey, int64]   // where the original of the sender's last skipped repeat lies
 }
 

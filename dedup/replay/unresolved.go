@@ -9,7 +9,7 @@ type ShortID uint64
 // Short returns an id's ShortID.
 func Short(id ID) ShortID { return ShortID(id[0] ^ id[1]) }
 
-// SaveUnresolved records that an id is free again, although its record may be stored.
+// NoteUnresolved records that an id is free again, although its record may be stored.
 func (m *Memory) NoteUnresolved(id ShortID) { m.unresolved.Put(id, struct{}{}) }
 
 // FindAfterUnresolved is FindRepeats for a batch in which some records have just become unresolved. It finds only the

@@ -60,8 +60,8 @@ func (r Rule) WithDefaultsFor(topic string) Rule {
 // NeedsPolicy reports whether what the rule skips depends on whether its topic is compacted.
 func (r Rule) NeedsPolicy() bool { return r.Enforce && r.Precaution == "" && !r.OnCompacted }
 
-// SkipsCompacted reports whether the rule is not enforced on compacted topics.
-func (r Rule) SkipsCompacted() bool { return r.onlyKeyOrContent() && !r.OnCompacted }
+// IsOffOnCompacted reports whether the rule is not enforced on compacted topics.
+func (r Rule) IsOffOnCompacted() bool { return r.onlyKeyOrContent() && !r.OnCompacted }
 
 // Index returns the index of the rule for a topic, or −1 if there is none.
 func (all Rules) Index(topic string) int {

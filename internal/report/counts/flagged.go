@@ -17,7 +17,7 @@ type LetterPartition struct {
 	Partition  int32
 }
 
-// FinishWritten records that a conflict of a topic lies before an offset.
+// NoteWritten records that a conflict of a topic lies before an offset.
 func (m *Flagged) NoteWritten(topic string, in LetterPartition, end int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

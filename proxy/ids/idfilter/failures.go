@@ -36,7 +36,7 @@ func (j *job) blame(refusalOf func(share) *wire.PartitionResponse) (isAny bool) 
 		refusal := refusalOf(sh)
 		switch {
 		case refusal == nil:
-			j.limit++ // the next job takes this part
+			j.nextJobParts++ // the next job takes this part
 		case keepsOrder && n > 0:
 			isAny = true
 		default:
@@ -59,7 +59,7 @@ func (j *job) refuseRecords(a wire.PartitionResponse) {
 		return
 	}
 	// Lasts says that smaller batches would get the same error.
-	isAboutAll := len(j.w.Parts) == 1 || j.last.Lasts || produceerr.OfCode(a.ErrorCode).Cause == produceerr.Topic
+	isAboutAll := len(j.w.Parts) == 1 || j.latestWrite.Lasts || produceerr.OfCode(a.ErrorCode).Cause == produceerr.Topic
 	if isAboutAll {
 		for _, part := range j.w.Parts {
 			j.refuse(part, a)
@@ -97,7 +97,7 @@ func (j *job) blameCodec(a wire.PartitionResponse) bool {
 // refuseFinally passes on a broker's error that no retry would mend, and that is not about the records or the topic. Only the
 // job's own parts can get it. The parts behind the job go on, since no retry will come that they could overtake.
 func (j *job) refuseFinally(a wire.PartitionResponse) {
-	if j.last.Outcome == core.NotStored {
+	if j.latestWrite.Outcome == core.NotStored {
 		j.refuseRecords(a)
 		return
 	}
@@ -105,7 +105,7 @@ func (j *job) refuseFinally(a wire.PartitionResponse) {
 	j.isRefused, a.BaseOffset = true, step.UnknownOffset
 	for _, part := range j.w.Parts {
 		j.refuse(part, a)
-		part.Lost = j.last.Lost
+		part.Lost = j.latestWrite.Lost
 	}
 }
 
@@ -120,7 +120,7 @@ func (j *job) failureFor(err error) *wire.PartitionResponse {
 	m := produceerr.OfCode(a.ErrorCode)
 	switch {
 	case j.ctx.Err() != nil: // the writer has failed, or the connection has ended
-	case err == errRefused && (m.Cause == produceerr.Records || m.Cause == produceerr.Topic): // the broker has refused the write
+	case err == errWriteFailed && (m.Cause == produceerr.Records || m.Cause == produceerr.Topic): // the broker has refused the write
 		j.refuseRecords(a)
 		return nil
 	case m.Cause == produceerr.Records && len(j.w.Parts) > 1: // Oncegate's own refusal, which names no part
@@ -133,15 +133,15 @@ func (j *job) failureFor(err error) *wire.PartitionResponse {
 		return nil
 	case j.usesAcks0() && m.Cause != produceerr.NotLeader:
 		// The leader has all records that had to be written, and only lacks replicas.
-		isAppended := err == errRefused && m.Cause == produceerr.LostReplicas && j.progress.IsLast(&j.batch.Verdict)
+		isAppended := err == errWriteFailed && m.Cause == produceerr.LostReplicas && j.progress.IsLast(&j.batch.Verdict)
 		j.writeUnchecked(isAppended)
 		return nil
-	case err == errRefused && m.BelongsToBatch() && !j.last.AllFailed:
+	case err == errWriteFailed && m.BelongsToBatch() && !j.latestWrite.AllFailed:
 		j.refuseFinally(a)
 		return nil
 	}
 	for _, part := range j.w.Parts {
-		part.Lost, part.IsOwnError = j.last.Lost || j.last.AllFailed, err != errRefused
+		part.Lost, part.IsOwnError = j.latestWrite.Lost || j.latestWrite.AllFailed, err != errWriteFailed
 	}
 	return &a
 }
@@ -150,10 +150,10 @@ func (j *job) failureFor(err error) *wire.PartitionResponse {
 // response. But a retriable error from another partition would mislead the client about its own, so it becomes REQUEST_TIMED_OUT.
 func (j *job) responseFor(err error) wire.PartitionResponse {
 	slotIsElsewhere := j.batch != nil && j.batch.Verdict.Claim != nil && j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index
-	switch a := j.last.Response; {
-	case err == errRefused && (!slotIsElsewhere || produceerr.OfCode(a.ErrorCode).Final()):
+	switch a := j.latestWrite.Response; {
+	case err == errWriteFailed && (!slotIsElsewhere || produceerr.OfCode(a.ErrorCode).Final()):
 		return a
-	case err == errRefused, errors.Is(err, context.Canceled):
+	case err == errWriteFailed, errors.Is(err, context.Canceled):
 		return step.Failure(wire.RequestTimedOut)
 	case kafkalog.IsElsewhere(err) && !slotIsElsewhere: // the client has to find the leader
 		err = ask.Refusal(wire.NotLeaderOrFollower)

@@ -26,14 +26,14 @@ func (j *job) mayWait() bool {
 // should not with acks=0, where an error loses the batch, or if the operator has set IDEMPOTENCY_STORE_DOWN=forward.
 func (j *job) prefersError() bool { return !j.usesAcks0() && !j.cfg.IDs.Forward }
 
-// heeds reports whether the job must wait: Briefly while it has time left, and ForLost if it prefers an error to a duplicate.
-func (j *job) heeds(wait refill.Wait) bool {
+// mustWaitFor reports whether the job must wait: Briefly while it has time left, and ForLost if it prefers an error to a duplicate.
+func (j *job) mustWaitFor(wait refill.Wait) bool {
 	return wait.Briefly && j.mayWait() || wait.ForLost && j.prefersError()
 }
 
 // mustAwaitIDs reports whether the job must wait for its topic's ids now. Under WithoutIDs, it needs none.
 func (j *job) mustAwaitIDs() bool {
-	return j.batch.Rule != idtable.WithoutIDs && j.heeds(j.cfg.IDs.WaitOf(j.batch))
+	return j.batch.Rule != idtable.WithoutIDs && j.mustWaitFor(j.cfg.IDs.WaitOf(j.batch))
 }
 
 // awaitIDs waits while the topic's ids are read into the store, so that the job's repeats are recognised. It returns nil when the
@@ -42,7 +42,7 @@ func (j *job) awaitIDs() error {
 	isStalled := false
 	for pause := firstPoll; j.batch.Rule != idtable.WithoutIDs; pause = min(2*pause, longestPoll) {
 		wait := j.cfg.IDs.WaitOf(j.batch)
-		if !j.heeds(wait) {
+		if !j.mustWaitFor(wait) {
 			break
 		}
 		if j.prefersError() && hold.EndsFillingWait(j.held(), j.cfg.IDs.Lookups.Outage(), wait.ForLost) {
@@ -78,7 +78,7 @@ func (j *job) dropStaleLookup() {
 		return
 	}
 	wait, mayHaveLostIDs := j.cfg.IDs.WaitAfterLookup(j.batch)
-	if j.heeds(wait) || mayHaveLostIDs && (j.mayWait() || j.prefersError()) {
+	if j.mustWaitFor(wait) || mayHaveLostIDs && (j.mayWait() || j.prefersError()) {
 		j.beginWait()
 		defer j.client.BeginStoreWait()()
 		j.cfg.IDs.Lookups.Undo(j.client.Ctx, j.batch)

@@ -149,7 +149,7 @@ func (s *Step) ReadIDs(p *step.Request) error {
 		}
 		rule := s.chosen[i].rule
 		if state.Disposition != step.Untracked { // an earlier step has answered it, perhaps with an error
-			s.recordSequence(part, rule)
+			s.noteAnsweredArrival(part, rule)
 			s.rules.noteRule(part, state, rule)
 			continue
 		}
@@ -166,9 +166,9 @@ func (s *Step) ReadIDs(p *step.Request) error {
 		case err != nil:
 			s.refuse(p, i, s.refusalCode(s.codeFor(err, s.report.TopicOf(part)), isIdempotent(part)))
 		case batch == nil && state.Disposition == step.Local: // admit has refused it
-			s.recordSequence(part, rule)
+			s.noteAnsweredArrival(part, rule)
 		case batch != nil:
-			s.meetProducer(batch)
+			s.noteArrival(batch)
 		}
 		if batch != nil && p.Acks0 { // each time, so that the notice lasts as long as its cause
 			s.report.NoticeClient("", notice.Acks0IsWeaker)
@@ -190,7 +190,7 @@ func (s *Step) refuse(p *step.Request, i int, code int16) {
 	switch {
 	case !p.Acks0:
 		state.RespondLocally(step.Failure(code))
-		s.recordSequence(part, s.chosen[i].rule)
+		s.noteAnsweredArrival(part, s.chosen[i].rule)
 	case state.HasRule:
 		s.report.CountUnchecked(s.report.TopicOf(part), int(part.Batch.RecordCount))
 	}

@@ -22,14 +22,14 @@ import (
 
 // results gathers from turn to turn what the job's parts are told in the end.
 type results struct {
-	limit      int                    // how many of the parts without a result the next job may join; 0 for no limit
-	last       writer.Result          // of the last write
-	isRefused  bool                   // the broker has refused the batch's records
-	logFields  wire.PartitionResponse // the last success, as the client may see it
-	filled     *filledSlot            // nil unless the last turn has stored its records
-	inSlot     []*writer.Part         // the parts that get a receipt if their client misses the response
-	ownRecords []bool                 // for each record: an earlier turn has written it into a slot of this job; nil for none
-	counted    idreport.Counted       // the records that earlier turns have counted as stored
+	nextJobParts int                    // how many of the parts without a result the next job may join; 0 for no limit
+	latestWrite  writer.Result          // of the last write
+	isRefused    bool                   // the broker has refused the batch's records
+	logFields    wire.PartitionResponse // the last success, as the client may see it
+	filled       *filledSlot            // nil unless the last turn has stored its records
+	inSlot       []*writer.Part         // the parts that get a receipt if their client misses the response
+	ownRecords   []bool                 // for each record: an earlier turn has written it into a slot of this job; nil for none
+	counted      idreport.Counted       // the records that earlier turns have counted as stored
 }
 
 // filledSlot is a slot that holds the records of a job's last turn.
@@ -63,12 +63,12 @@ func (j *job) shares() iter.Seq2[int, share] {
 	}
 }
 
-// enterSlot notes where each part's records will lie in the slot, before the write that completes the job. If the client misses
-// the response, that note becomes a receipt. Only a receipt can recognise the retry of a value without an id.
+// prepareReceipts notes where each part's records will lie in the slot, before the write that completes the job. If the client
+// misses the response, that note becomes a receipt. Only a receipt can recognise the retry of a value without an id.
 //
 // If the batch writes such a value, all its parts get the note. Otherwise a tombstone would be stored again, and the values after
 // it, too.
-func (t *jobTurn) enterSlot() {
+func (t *jobTurn) prepareReceipts() {
 	batch, slot := t.batch, t.batch.Verdict.Claim.Slot
 	hasProducerID := batch.Producer.ID >= 0 // then its sequence numbers show a retry; with acks=0, there is none
 	if hasProducerID || t.usesAcks0() || !t.core.WritesValueWithoutID() {
@@ -93,9 +93,9 @@ func (t *jobTurn) enterSlot() {
 	}
 }
 
-// leaveSlot withdraws the notes that the job's parts lie in a slot, since the slot does not hold the batch. Otherwise they could
-// become receipts for records that are not there.
-func (j *job) leaveSlot() {
+// withdrawReceipts withdraws the notes that the job's parts lie in a slot, since the slot does not hold the batch. Otherwise they
+// could become receipts for records that are not there.
+func (j *job) withdrawReceipts() {
 	for _, part := range j.inSlot {
 		j.receipts.OutOfSlot(part)
 	}
@@ -118,7 +118,7 @@ func (t *jobTurn) acknowledge() {
 	writtenAt := int64(step.UnknownOffset)
 	if t.filled != nil {
 		writtenAt = t.filled.offset
-		t.report.CountWritten(batch, t.last.Resent, t.foundFull)
+		t.report.CountLastTurn(batch, t.latestWrite.Resent, t.foundFull)
 	}
 	offsets, isConflict := batch.PartOffsets(table, writtenAt), t.conflicts()
 	for n, sh := range t.shares() {
@@ -127,7 +127,7 @@ func (t *jobTurn) acknowledge() {
 		}
 		r := writer.Result{Outcome: core.Stored, WrittenAt: step.UnknownOffset}
 		if len(sh.write) > 0 {
-			r.Response, r.Resent, r.Lost, r.Newest = t.logFields, t.last.Resent, t.last.Lost, t.last.Newest
+			r.Response, r.Resent, r.Lost, r.Newest = t.logFields, t.latestWrite.Resent, t.latestWrite.Lost, t.latestWrite.Newest
 			if writtenAt >= 0 {
 				r.WrittenAt = writtenAt + int64(sh.rank)
 			}

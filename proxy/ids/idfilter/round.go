@@ -31,7 +31,7 @@ func (s *Step) Filter(round []*writer.Job) {
 		}
 	}
 	s.learnLogEnds(jobs)
-	if ready := those(jobs, (*job).mayLookUpNow); len(ready) > 1 {
+	if ready := filterJobs(jobs, (*job).mayLookUpNow); len(ready) > 1 {
 		_ = s.openTurns(ready) // each job repeats by itself what has failed
 	}
 	var running sync.WaitGroup
@@ -46,8 +46,8 @@ func (s *Step) Filter(round []*writer.Job) {
 	running.Wait()
 }
 
-// those returns the jobs for which is reports true.
-func those(jobs []*job, is func(*job) bool) []*job {
+// filterJobs returns the jobs for which is reports true.
+func filterJobs(jobs []*job, is func(*job) bool) []*job {
 	return slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !is(j) })
 }
 
@@ -72,10 +72,10 @@ func (j *job) openTurn() error {
 //
 // A job stays without a turn if the store may have lacked ids, or if it would hold up the others. It then tries again alone.
 func (s *Step) openTurns(jobs []*job) (failure error) {
-	if err := s.lookUp(those(jobs, (*job).needsLookup)); err != nil {
+	if err := s.lookUp(filterJobs(jobs, (*job).needsLookup)); err != nil {
 		return err
 	}
-	if err := s.prepareReplays(those(jobs, (*job).needsReplays)); err != nil {
+	if err := s.prepareReplays(filterJobs(jobs, (*job).needsReplays)); err != nil {
 		return err
 	}
 	var broker *ask.Broker // the jobs share it, so that it asks only once for each topic

@@ -46,7 +46,7 @@ func (t *jobTurn) lookAtSkipped() error {
 		}
 		pairs = append(pairs, p)
 	}
-	if err := t.lookAgain(pairs, t.cfg.IDs.Copies); err != nil {
+	if err := t.compareByMeaning(pairs, t.cfg.IDs.Copies); err != nil {
 		return err
 	}
 	for _, p := range pairs {
@@ -85,7 +85,7 @@ func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 		}
 		pairs = append(pairs, p)
 	}
-	if err := j.lookAgain(pairs, j.cfg.IDs.Copies); err != nil {
+	if err := j.compareByMeaning(pairs, j.cfg.IDs.Copies); err != nil {
 		return false, err
 	}
 	for _, p := range pairs {
@@ -101,7 +101,7 @@ func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 // lookAtSlot compares the verdict's records by meaning with what their acknowledged slot holds from an offset on. It reports
 // whether the slot has another message for one of them. A rival has then been first, and this batch's record is a conflict,
 // although its digest may be equal.
-func (t *jobTurn) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
+func (t *jobTurn) lookAtSlot(offset int64) (hasOtherMessage bool, err error) {
 	batch, v := t.batch, &t.batch.Verdict
 	var pairs []originals.Pair
 	for rank, i := range v.Write {
@@ -110,7 +110,7 @@ func (t *jobTurn) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
 			pairs = append(pairs, originals.Pair{Index: i, Original: at, Earlier: originals.NotInBatch})
 		}
 	}
-	if err := t.lookAgain(pairs, nil); err != nil {
+	if err := t.compareByMeaning(pairs, nil); err != nil {
 		return false, err
 	}
 	// The batch remembers the conflicts, since the next verdict may not find their originals again. The rival may have ended the
@@ -122,10 +122,10 @@ func (t *jobTurn) lookAtSlot(offset int64) (hasOtherKind bool, err error) {
 	return len(pairs) > 0, nil
 }
 
-// lookAgain finds out for each pair whether the record means the same as its original, and sets its Likeness. It reads an
+// compareByMeaning finds out for each pair whether the record means the same as its original, and sets its Likeness. It reads an
 // original from Kafka only if the digests differ, or if the record has a kind header. copies may be nil. It returns all stored
 // records with an id, and a record that equals any of them is a repeat.
-func (j *job) lookAgain(pairs []originals.Pair, copies func(ids.ID) []ids.Place) error {
+func (j *job) compareByMeaning(pairs []originals.Pair, copies func(ids.ID) []ids.Place) error {
 	batch := j.batch
 	look := originals.SecondLook{ID: &batch.Identity, Batch: batch.Raw, Records: batch.Records, Copies: copies}
 	look.Find = func(c identity.Comparer, all []originals.Original) error {

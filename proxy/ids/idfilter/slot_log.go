@@ -61,7 +61,7 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 		table.SettleByFingerprints(batch, nil, step.UnknownOffset)
 		return nil
 	}
-	t.foundFull = t.foundFull || t.last.Outcome != core.Stored // without a success, another write has filled the slot
+	t.foundFull = t.foundFull || t.latestWrite.Outcome != core.Stored // without a success, another write has filled the slot
 	h, _ := wire.PeekBatch(res.Held)
 	// The writer may go on after this batch, but not if Kafka has no idempotence. Oncegate then checks the sequence numbers
 	// itself, and does not see what others have written.

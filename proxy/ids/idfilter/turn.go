@@ -94,7 +94,7 @@ func (t *jobTurn) finish(step turn.Step) (isJobOver bool, err error) {
 		t.acknowledge()
 		return true, nil
 	case turn.Split:
-		t.limit = step.Parts // the next job takes only so many
+		t.nextJobParts = step.Parts // the next job takes only so many
 		return true, nil
 	case turn.Reject:
 		t.rejectConflicts(step.Records, ", or its original can't be read any more (conflict=reject)")

@@ -74,7 +74,7 @@ func (rep *Reporter) CountObserved(part *wire.ProducePartition, raw []byte, rule
 	}
 	t.NoID = uint64(len(got.Lacking))
 	t.Stored = uint64(got.Declared) - t.Repeated
-	rep.add(&t)
+	rep.addTally(&t)
 	rep.cfg.Stats.IDsRepeated.Add(t.Repeated)
 	if t.Repeated > 0 {
 		rep.NoticeRule(topic, notice.RepeatsObserved)

@@ -232,7 +232,7 @@ func (rep *Reporter) SaveUnchecked(topic []byte, topicID kafkaid.TopicID) {
 // skipped repeat can leave an old value as the last one of its record key.
 func (rep *Reporter) noticeUnknownPolicy(batch *idtable.Batch) {
 	// SkipsCompacted is true for an id of only record key or content. For such a rule, package idfilter gives a notice itself.
-	if rep.cfg.IsPolicyUnknown(batch.TopicID) && batch.Rule.DependsOnPolicy() && !batch.Identity.SkipsCompacted() {
+	if rep.cfg.IsPolicyUnknown(batch.TopicID) && batch.Rule.DependsOnPolicy() && !batch.Identity.IsOffOnCompacted() {
 		rep.client.Notice(notices.Notice{Kind: notice.PolicyUnknown, Topic: batch.Topic})
 	}
 }

@@ -45,10 +45,10 @@ func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 		}
 	}
 	if hasRepeats {
-		rep.sample(&batch.Origin, batch.Raw, skipped, false)
+		rep.offerSample(&batch.Origin, batch.Raw, skipped, false)
 	}
 	if hasConflicts := batch.Verdict.Changed > 0; hasConflicts {
-		rep.sample(&batch.Origin, batch.Raw, skipped, true)
+		rep.offerSample(&batch.Origin, batch.Raw, skipped, true)
 	}
 	if hasUncompared && !batch.Rule.KeepsConflicts { // otherwise dead letters keep them, as conflicts for the user to decide
 		rep.client.Notice(notices.Notice{Kind: notice.RepeatUncompared, Topic: batch.Topic})
@@ -92,7 +92,7 @@ func (rep *Reporter) CountDeleted(batch *idtable.Batch, written []bool) {
 func (rep *Reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *records.Batch, id *records.Identity, repeats []ids.Repeat) {
 	for _, conflicts := range []bool{false, true} {
 		if slices.ContainsFunc(repeats, func(r ids.Repeat) bool { return r.Conflicts == conflicts }) {
-			rep.sample(of, raw, slices.Values(repeats), conflicts)
+			rep.offerSample(of, raw, slices.Values(repeats), conflicts)
 		}
 	}
 	rep.noticeCounters(decoded, id, slices.DeleteFunc(decoded.Counters(id), func(c records.Counter) bool {
@@ -101,9 +101,9 @@ func (rep *Reporter) checkObserved(of *idtable.Origin, raw []byte, decoded *reco
 	}))
 }
 
-// sample offers a batch to the status page, which later compares the skipped records with their originals, and shows how they
+// offerSample offers a batch to the status page, which later compares the skipped records with their originals, and shows how they
 // differ. It offers the conflicts if conflicts is true, and otherwise the other repeats.
-func (rep *Reporter) sample(of *idtable.Origin, raw []byte, skipped iter.Seq[ids.Repeat], conflicts bool) {
+func (rep *Reporter) offerSample(of *idtable.Origin, raw []byte, skipped iter.Seq[ids.Repeat], conflicts bool) {
 	to := &rep.client.Counts().RepeatSamples
 	if conflicts {
 		to = &rep.client.Counts().ConflictSamples

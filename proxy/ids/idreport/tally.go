@@ -52,9 +52,9 @@ func (t *tally) repeat(r ids.Repeat) {
 	}
 }
 
-// add adds a tally to the counts of its rule, and its last repeats to the list on the status page. It warns if many of the rule's
-// newest records are conflicts.
-func (rep *Reporter) add(t *tally) {
+// addTally adds a tally to the counts of its rule, and its last repeats to the list on the status page. It warns if many of the
+// rule's newest records are conflicts.
+func (rep *Reporter) addTally(t *tally) {
 	if t.rule == idtable.WithoutIDs { // it is no rule of the user
 		return
 	}
@@ -128,8 +128,8 @@ func (rep *Reporter) CountTurn(batch *idtable.Batch, counted Counted, foundFull 
 		counted[i] = true
 		t.stored(i, batch.WithoutID)
 	}
-	rep.countRefilled(batch, t.Stored, foundFull)
-	rep.add(&t)
+	rep.countInOlderSlot(batch, t.Stored, foundFull)
+	rep.addTally(&t)
 	return counted
 }
 
@@ -163,7 +163,7 @@ func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 		t.repeat(r)
 	}
 	rep.countRepeats(batch, t.LeftOut-written.LeftOut, t.Conflicts-written.Conflicts)
-	rep.add(&t)
+	rep.addTally(&t)
 }
 
 // CountWithoutIDs counts a stored batch in which no record has an id. offset is −1 if it isn't known.
@@ -171,7 +171,7 @@ func (rep *Reporter) CountWithoutIDs(part *wire.ProducePartition, rule *idtable.
 	topic := rep.TopicOf(part)
 	isNew := rep.noteCountedAt(topic, part, offset)
 	if isNew {
-		rep.add(&tally{rule: rule, topic: topic, Tally: stats.Tally{NoID: uint64(max(0, part.Batch.RecordCount))}})
+		rep.addTally(&tally{rule: rule, topic: topic, Tally: stats.Tally{NoID: uint64(max(0, part.Batch.RecordCount))}})
 	}
 }
 
@@ -179,7 +179,7 @@ func (rep *Reporter) CountWithoutIDs(part *wire.ProducePartition, rule *idtable.
 // The batch's other records are not counted.
 func (rep *Reporter) CountRejected(batch *idtable.Batch, conflicts, missing int) {
 	rep.cfg.Stats.IDsRejected.Add(uint64(conflicts + missing))
-	rep.add(&tally{
+	rep.addTally(&tally{
 		rule: batch.Rule, topic: batch.Topic,
 		Tally: stats.Tally{Rejected: uint64(conflicts + missing), Conflicts: uint64(conflicts)},
 	})
@@ -199,10 +199,10 @@ func (rep *Reporter) countRepeats(batch *idtable.Batch, repeats, conflicts uint6
 	}
 }
 
-// countRefilled counts the records that a turn has written into an older slot, or has found there, as duplicates of their client.
-// They count as stopped if the slot was full before, and the client has no producer id. Otherwise they count as unsure: an
-// idempotent producer may have used the same sequence numbers, which Kafka recognises by itself.
-func (rep *Reporter) countRefilled(batch *idtable.Batch, records uint64, foundFull bool) {
+// countInOlderSlot counts the records that a turn has written into an older slot, or has found there, as duplicates of their
+// client. They count as stopped if the slot was full before, and the client has no producer id. Otherwise they count as unsure:
+// an idempotent producer may have used the same sequence numbers, which Kafka recognises by itself.
+func (rep *Reporter) countInOlderSlot(batch *idtable.Batch, records uint64, foundFull bool) {
 	isIdempotent := batch.Producer.ID >= 0
 	switch {
 	case batch.Verdict.Claim.Slot == batch.NewSlot: // no older slot, so they are no duplicates
@@ -213,14 +213,14 @@ func (rep *Reporter) countRefilled(batch *idtable.Batch, records uint64, foundFu
 	}
 }
 
-// CountWritten counts the records of a batch's last turn as duplicates of their client, if they went into an older slot.
+// CountLastTurn counts the records of a batch's last turn as duplicates of their client, if they went into an older slot.
 // resent says that the writer has sent them more than once. They are then counted with the writer's parts, and not here.
 // foundFull says that the slot was full before this turn's write.
-func (rep *Reporter) CountWritten(batch *idtable.Batch, resent, foundFull bool) {
+func (rep *Reporter) CountLastTurn(batch *idtable.Batch, resent, foundFull bool) {
 	records := uint64(len(batch.Verdict.Write))
 	isOlderClaim := batch.Verdict.Claim != batch.NewClaim
 	if !resent && isOlderClaim {
-		rep.countRefilled(batch, records, foundFull)
+		rep.countInOlderSlot(batch, records, foundFull)
 	}
 }
 

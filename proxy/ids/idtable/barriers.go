@@ -33,7 +33,7 @@ func (table *Table) changeBarriers(b *Batch, all []replay.Change) {
 	if len(all) == 0 {
 		return
 	}
-	table.withOld.Store(b.TopicID, nil)
+	table.topicsWithOldRecords.Store(b.TopicID, nil)
 	for _, c := range all {
 		own, _ := table.barriers.Get(b.barrierName(c.RecordKey))
 		table.barriers.Put(b.barrierName(c.RecordKey), own.With(c))
@@ -56,7 +56,7 @@ func (b *Batch) AwaitOpenings() {
 
 const (
 	openEnd       = 1<<47 - 1 // the offset that marks a saved barrier as open
-	restoredToken = 1         // Barrier.Open if no batch of this process has opened it, as after a restart
+	unknownOpener = 1         // Barrier.Open if no batch of this process has opened it, as after a restart
 )
 
 // id returns the made-up id of the entry that holds the barrier's end.
@@ -82,7 +82,7 @@ func (m *memoryStore) restoreBarriers() {
 				m.table.replays.NoteUnresolved(short)
 				fallthrough
 			case barrierName{recordKey: id[0], partition: at.Partition}.id():
-				m.table.withOld.Store(run.Topic().ID, nil)
+				m.table.topicsWithOldRecords.Store(run.Topic().ID, nil)
 			}
 		})
 	}
@@ -96,7 +96,7 @@ func (m *memoryStore) readBarriers(context.Context, []*Batch, BeginWait) error {
 func (m *memoryStore) barrierOf(b *Batch, recordKey uint64) replay.Barrier {
 	// The unread rest of the partition may have old records. So report an open barrier: a duplicate is better than a wrong value.
 	if b.Compacted && m.table.filler.IsHalfRead(b.TopicID, b.Identity.Partition) {
-		return replay.Barrier{Open: restoredToken, By: replay.Stamp{ProducerID: -1}}
+		return replay.Barrier{Open: unknownOpener, By: replay.Stamp{ProducerID: -1}}
 	}
 	name := b.barrierName(recordKey)
 	if own, ok := m.table.barriers.Get(name); ok {
@@ -108,7 +108,7 @@ func (m *memoryStore) barrierOf(b *Batch, recordKey uint64) replay.Barrier {
 	}
 	barrier := replay.Barrier{End: at.Offset, By: replay.Stamp{ProducerID: -1}}
 	if at.Offset == openEnd {
-		barrier.End, barrier.Open = 0, restoredToken
+		barrier.End, barrier.Open = 0, unknownOpener
 	}
 	by := replay.Stamp{ProducerID: b.Producer.ID, Epoch: b.Epoch}
 	if at, ok := m.table.enforced.Find(name.idOf(by)); ok { // the batch's own producer has opened it
@@ -202,7 +202,7 @@ func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch, wait Begin
 		case prefersError, ctx.Err() != nil:
 			return err
 		case b.Compacted: // assume an open barrier: a duplicate is better than a wrong last value
-			b.sharedBarriers[queries[i].RecordKey] = replay.Barrier{Open: restoredToken, By: replay.Stamp{ProducerID: -1}}
+			b.sharedBarriers[queries[i].RecordKey] = replay.Barrier{Open: unknownOpener, By: replay.Stamp{ProducerID: -1}}
 		}
 	}
 	return nil

@@ -156,8 +156,8 @@ type status interface {
 type refills interface {
 	// fillingConfig returns the filler's settings, without the rules.
 	fillingConfig() filling.Config
-	// takes reports whether this store wants a topic's ids read from Kafka, as far as the topic's rule tells.
-	takes(t *filling.Topic) bool
+	// isFilled reports whether this store wants a topic's ids read from Kafka, as far as the topic's rule tells.
+	isFilled(t *filling.Topic) bool
 	// takesLastValues reports whether it also wants those of a topic on which only the last value of a record key counts.
 	takesLastValues() bool
 	// followClock has topics read again whose ids were forgotten while the clock was ahead. Each sweep calls it, under the lock.

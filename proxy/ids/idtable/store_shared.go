@@ -80,7 +80,7 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, wait BeginWait) 
 		})
 		b.LookedUp = true
 		b.LookedUpAt = now
-		b.claimedIn = redisstore.ClaimedIn(claims[i])
+		b.epochOfClaim = redisstore.ClaimedIn(claims[i])
 		b.Known, b.Claimed = ids.Shared(b.Records, held, b.NewSlot)
 		b.Claimed = b.Claimed || claims[i].Unsure
 		if b.Claimed {

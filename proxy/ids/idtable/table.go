@@ -58,12 +58,12 @@ type Table struct {
 	refills    refills
 	closeStore func()
 
-	rules        atomic.Pointer[Rules]
-	rulesChanged atomic.Bool
-	withOld      sync.Map        // by topic id: this process has met an old record there, so repeats may need a replay
-	filler       *filling.Filler // reads ids from the topics into the store; nil without Config.Rebuild
-	earlier      earlierIDs      // since when each topic's ids are known, for the status page
-	startedAt    int64           // in milliseconds
+	rules                atomic.Pointer[Rules]
+	rulesChanged         atomic.Bool
+	topicsWithOldRecords sync.Map        // by topic id: this process has met an old record there, so repeats may need a replay
+	filler               *filling.Filler // reads ids from the topics into the store; nil without Config.Rebuild
+	earlier              earlierIDs      // since when each topic's ids are known, for the status page
+	startedAt            int64           // in milliseconds
 
 	mu       sync.Mutex                              // "the lock" in this package; it guards all fields below
 	journal  *journal.IDs                            // nil if ids are not saved in STATE_DIR
@@ -127,7 +127,7 @@ func (table *Table) makeTable(room int) {
 	table.enforced = ids.NewMemory(room, table.startedAt)
 	table.room = room
 	table.core = ids.NewTableIn(table.enforced)
-	table.share(table.enforced, false, table.startedAt) // false: among the rules that enforce, not those that observe
+	table.divideMemory(table.enforced, false, table.startedAt) // false: among the rules that enforce, not those that observe
 }
 
 // Close closes the registry and the store. table may be nil.

@@ -78,5 +78,5 @@ func (c *checker) checkConsumers(all []topic) {
 // isEnforcedOn reports whether a rule says enforce for a topic, and suits its cleanup.policy.
 func (c *checker) isEnforcedOn(t *topic) bool {
 	n := c.plan.Rules.Index(t.name)
-	return n >= 0 && c.plan.Rules[n].Enforce && !(c.plan.Rules[n].SkipsCompacted() && t.compacts())
+	return n >= 0 && c.plan.Rules[n].Enforce && !(c.plan.Rules[n].IsOffOnCompacted() && t.compacts())
 }

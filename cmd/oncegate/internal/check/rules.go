@@ -47,13 +47,13 @@ func (c *checker) checkRuleTopics(all []topic) {
 		}
 		rule := &c.plan.Rules[n]
 		used[rule] = true
-		if rule.SkipsCompacted() && t.compacts() && !t.unenforceable {
+		if rule.IsOffOnCompacted() && t.compacts() && !t.unenforceable {
 			compacted = append(compacted, t.name)
 		}
 		if !rule.Enforce {
 			continue
 		}
-		if t.compacts() && !rule.SkipsCompacted() {
+		if t.compacts() && !rule.IsOffOnCompacted() {
 			replayed = append(replayed, t.name)
 		}
 		if t.lacksID {

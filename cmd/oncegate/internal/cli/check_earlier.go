@@ -61,7 +61,7 @@ func checkEarlierIDs(ctx context.Context, cfg *config.Config, up upstream.Config
 			s, err := kafka.Sample(ctx, t)
 			isLeftOut := isShared && (s.IsCompacted || rule.Precaution == "on")
 			switch {
-			case err != nil, len(s.IDs) == 0, s.IsCompacted && t.IDsBy.SkipsCompacted():
+			case err != nil, len(s.IDs) == 0, s.IsCompacted && t.IDsBy.IsOffOnCompacted():
 			case bool(cfg.IdempotencyRebuild) && !isLeftOut:
 			case isShared && !storeLacksAny(ctx, cfg, s):
 			case isLeftOut:

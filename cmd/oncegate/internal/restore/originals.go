@@ -47,7 +47,7 @@ func (f firstMessages) see(at place, timestamp int64) {
 	}
 }
 
-// saveReading records how far back each partition is known. The ranges were read, and have all messages since the time from.
+// noteRead records how far back each partition is known. The ranges were read, and have all messages since the time from.
 func (o *originals) noteRead(ranges []audit.Range, from int64, firsts firstMessages) {
 	for _, r := range ranges {
 		first, hasMessages := firsts[r.Partition]
