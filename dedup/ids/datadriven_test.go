@@ -87,7 +87,7 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		return d.submit(s)
 	case "sweep": // a second passes; what was stored before a time is forgotten
 		d.table.stored.Sweep(before+10, before)
-		return fmt.Sprintf("%d keys are known, %d were dropped early\n", d.table.stored.Len(), d.table.stored.dropped)
+		return fmt.Sprintf("%d ids are known, %d were dropped early\n", d.table.stored.Len(), d.table.stored.dropped)
 	}
 	n, err := strconv.Atoi(strings.TrimPrefix(words[0], "#"))
 	if err != nil || n < 1 || n > len(d.said) {
@@ -102,10 +102,10 @@ func (d *dialogue) run(t *testing.T, td *datadriven.TestData) string {
 		}
 		return d.submit(s)
 	case "failed": // an error, or a broken connection; the table need not know
-		return fmt.Sprintf("%d keys are pending\n", d.table.Pending())
+		return fmt.Sprintf("%d ids are pending\n", d.table.Pending())
 	case "refused": // a broker has refused the only copy of what was written for the batch
 		d.table.Refused(s.verdict.Claim)
-		return fmt.Sprintf("%d keys are pending\n", d.table.Pending())
+		return fmt.Sprintf("%d ids are pending\n", d.table.Pending())
 	case "taken": // a broker says that the slot is full, or out of order
 		d.table.Taken(s.verdict.Claim)
 		return "ok\n"
@@ -136,7 +136,7 @@ func (d *dialogue) submit(s *said) string {
 		n++
 	}
 	if r := v.Refusal; r != nil {
-		return fmt.Sprintf("#%d is refused for its records %v; %d of their slots are open, %d keys are pending\n", n, r.Records, len(r.Pending), d.table.Pending())
+		return fmt.Sprintf("#%d is refused for its records %v; %d of their slots are open, %d ids are pending\n", n, r.Records, len(r.Pending), d.table.Pending())
 	}
 	if v.Claim == nil {
 		return fmt.Sprintf("#%d is stored already, at %d\n", n, v.Offset(s.partition, -1))

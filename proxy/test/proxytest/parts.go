@@ -49,7 +49,7 @@ func PartsOf(p *proxy.Proxy) Parts {
 		Listeners:      *field[*listen.Listeners](p, "listeners"),
 		Memory:         *field[*budget.Budget](p, "budget"),
 		Receipts:       *field[*receipts.Table](p, "receipts"),
-		IDs:            *field[*idtable.Table](p, "keys"),
+		IDs:            *field[*idtable.Table](p, "ids"),
 		Ends:           *field[*peer.Watch](p, "ends"),
 		ConnGeneration: field[atomic.Uint64](p, "connGeneration"),
 		Handshakes:     field[atomic.Int64](p, "handshakes"),

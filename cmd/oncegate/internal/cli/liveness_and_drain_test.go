@@ -29,6 +29,9 @@ func podSettings(t *testing.T, more ...string) *config.Config {
 	environ := append(more, fmt.Sprintf("LISTEN_ADDRESS=127.0.0.1:%d", port), "BROKER_LISTEN_COUNT=1", fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d", port+3))
 	clitest.Set(t, environ...)
 	cfg, _, err := config.Load(environ)
+	if err == nil {
+		err = cfg.SetDefaultStateDir(clitest.Environ(t))
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
