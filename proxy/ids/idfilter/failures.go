@@ -18,8 +18,7 @@ import (
 // it. So those go back to the writer without a result, and come again in a later job. To "halve" a job is to give all its parts
 // back, and let the next job take only half of them.
 
-// refuse gives one part the error a as its result. The error counts as Oncegate's own, unless the broker has refused the job's
-// records.
+// refuse gives one part the error a as its result. IsOwnError marks an error that comes from Oncegate, not from the broker.
 func (j *job) refuse(part *writer.Part, a wire.PartitionResponse) {
 	part.Result = writer.Result{Outcome: core.NotStored, Response: a, IsOwnError: !j.isRefused}
 }
@@ -94,8 +93,8 @@ func (j *job) blameCodec(a wire.PartitionResponse) bool {
 	})
 }
 
-// refuseFinally passes on a broker's error that no retry would mend, and that is not about the records or the topic. Only the
-// job's own parts can get it. The parts behind the job go on, since no retry will come that they could overtake.
+// refuseFinally fails the job's parts with a broker's error that clients don't retry, and that blames neither the records nor the
+// topic. The partition's later parts need not fail with them, since no retry will come that they could overtake.
 func (j *job) refuseFinally(a wire.PartitionResponse) {
 	if j.latestWrite.Outcome == core.NotStored {
 		j.refuseRecords(a)
@@ -109,9 +108,9 @@ func (j *job) refuseFinally(a wire.PartitionResponse) {
 	}
 }
 
-// failureFor decides what the error that has ended a job means for its parts. Either it returns nil: then each part has its
-// result, or goes back to the writer. Or it returns an error for all waiting parts of the partition. The client then sends them
-// all again, so none overtakes the failed ones.
+// failureFor handles the error that has ended a job. If it can, it deals with the job's parts alone, and returns nil: they are
+// refused, go back to the writer, or are written unchecked (acks=0). Otherwise it returns an error for all waiting parts of the
+// partition. The client then sends them all again, so none overtakes the failed ones.
 func (j *job) failureFor(err error) *wire.PartitionResponse {
 	if err == nil || err == errNewTopic { // the next job reads the ids again
 		return nil
@@ -179,7 +178,8 @@ func (j *job) writeUnchecked(isAppended bool) {
 		stored = stored[len(own):]
 		isAllStored := len(own) > 0 && !slices.Contains(own, false)
 		if isAppended || isAllStored {
-			part.Result = writer.Result{Outcome: core.Stored, Response: step.Failure(wire.None), WrittenAt: step.UnknownOffset}
+			success := step.Failure(wire.None) // no error code
+			part.Result = writer.Result{Outcome: core.Stored, Response: success, WrittenAt: step.UnknownOffset}
 			continue
 		}
 		if slices.Contains(own, true) {
@@ -189,6 +189,7 @@ func (j *job) writeUnchecked(isAppended bool) {
 		}
 		j.report.CountUnchecked(j.w.To.Name, int(part.Header().RecordCount))
 		rest := idsOf(part).Unchecked(part.Batch, int(part.Header().RecordCount))
+		// Without ids there are no replays, so this only opens the barriers of old records.
 		j.chooseReplays(rest)
 		part.Request.Stamps[part.Index].IDs, part.Outcome = rest, core.Unstamped // it is written like a part without a rule
 	}

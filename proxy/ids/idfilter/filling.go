@@ -26,12 +26,12 @@ func (j *job) mayWait() bool {
 // should not with acks=0, where an error loses the batch, or if the operator has set IDEMPOTENCY_STORE_DOWN=forward.
 func (j *job) prefersError() bool { return !j.usesAcks0() && !j.cfg.IDs.Forward }
 
-// mustWaitFor reports whether the job must wait: Briefly while it has time left, and ForLost if it prefers an error to a duplicate.
+// mustWaitFor reports whether the job obeys a call to wait: Briefly while it has time left, ForLost if it may fail in the end.
 func (j *job) mustWaitFor(wait refill.Wait) bool {
 	return wait.Briefly && j.mayWait() || wait.ForLost && j.prefersError()
 }
 
-// mustAwaitIDs reports whether the job must wait for its topic's ids now. Under WithoutIDs, it needs none.
+// mustAwaitIDs reports whether the job's lookup must wait until the topic's ids are read. The rule WithoutIDs needs no ids.
 func (j *job) mustAwaitIDs() bool {
 	return j.batch.Rule != idtable.WithoutIDs && j.mustWaitFor(j.cfg.IDs.WaitOf(j.batch))
 }
@@ -61,8 +61,8 @@ func (j *job) awaitIDs() error {
 	return nil
 }
 
-// beginWait records that the job waits for its topic's ids. The first call starts the clock for the limit, and lets the jobs that
-// began with this one write without it.
+// beginWait records that the job waits for its topic's ids. The first call starts the time limit of mayWait. It also lets the
+// jobs that began together with this one write, so that the wait does not delay them.
 func (j *job) beginWait() {
 	j.noteWaitForKafka()
 	if j.waits.since.IsZero() {

@@ -95,8 +95,8 @@ func (s *Step) Init(cfg *Config, client *step.Client, view *step.View, broker *a
 	s.report = idreport.New(&cfg.report, client)
 }
 
-// HasRule reports whether a batch is expected to get an enforced rule, and so to go to the writer. It is only a forecast: it does
-// not wait or ask the broker, as ChooseRules may.
+// HasRule reports whether a batch is expected to get an enforced rule. The connection uses it to prepare for the writer, such as
+// by asking for a producer id. It is only a forecast: it does not wait or ask the broker, as ChooseRules may.
 func (s *Step) HasRule(part *wire.ProducePartition) bool {
 	return s.cfg.IDs != nil && s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID)).rule != nil
 }

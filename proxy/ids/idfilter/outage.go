@@ -63,9 +63,9 @@ func (j *job) awaitReturn() bool {
 	}
 }
 
-// keepBacklogBehind ends the client's connection when a job fails after a long wait, and further requests have followed it. If
-// the store came back now, these would be stored ahead of the job's retry. So the partition's later batches get the same error
-// (Seal). An idempotent client keeps its connection, since its sequence numbers keep the order.
+// keepBacklogBehind keeps a client's order when a job fails after a long wait. More requests have queued up meanwhile. If the
+// store came back now, they would be stored ahead of the job's retry. So the partition's later batches get the same error (Seal),
+// and the connection ends. An idempotent client keeps its connection, since its sequence numbers keep the order.
 func (j *job) keepBacklogBehind() {
 	if hold.EndsConnection(j.held(), j.cfg.IDs.Lookups.Outage()) && j.w.Seal() {
 		j.client.Conn.StopReading()

@@ -66,11 +66,11 @@ func (j *job) shares() iter.Seq2[int, share] {
 // prepareReceipts notes where each part's records will lie in the slot, before the write that completes the job. If the client
 // misses the response, that note becomes a receipt. Only a receipt can recognise the retry of a value without an id.
 //
-// If the batch writes such a value, all its parts get the note. Otherwise a tombstone would be stored again, and the values after
-// it, too.
+// If the batch writes such a value, all its parts get the note. Otherwise the retry of a part with a tombstone would be stored
+// again, and the values after it, too.
 func (t *jobTurn) prepareReceipts() {
 	batch, slot := t.batch, t.batch.Verdict.Claim.Slot
-	hasProducerID := batch.Producer.ID >= 0 // then its sequence numbers show a retry; with acks=0, there is none
+	hasProducerID := batch.Producer.ID >= 0 // then its sequence numbers show a retry; a client with acks=0 never retries
 	if hasProducerID || t.usesAcks0() || !t.core.WritesValueWithoutID() {
 		return
 	}
@@ -172,8 +172,8 @@ func (t *jobTurn) repeatedSuccess(offset int64) wire.PartitionResponse {
 	var lacksStart, lacksTime bool
 	t.client.Topics.WithLog(at, func(l *topics.Log) {
 		a.LogStartOffset = l.Start
-		// A known start is good for the current second. An older one must do for a retry whose earlier attempt has finished
-		// records after the client had left. A round trip could make that retry too slow again.
+		// A known start is good for the current second. But if the client has timed out on these records before (HasFinished),
+		// any known start will do, since a round trip could make it time out again.
 		isStale := l.StartAt != t.cfg.Clock.Seconds() && !t.progress.HasFinished()
 		lacksStart = t.w.To.Version >= step.WithLogStart && (l.Start < 0 || isStale)
 		if l.Clock != topics.CreateTime {

@@ -51,8 +51,8 @@ func filterJobs(jobs []*job, is func(*job) bool) []*job {
 	return slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !is(j) })
 }
 
-// openTurn takes the job through the first half of a turn alone, unless it has got a turn with its round. It tries again if a
-// lookup is dropped, since the store may have lacked ids.
+// openTurn gives the job a turn, unless it has got one with its round. It waits until the job may look its ids up, and does that
+// alone. A lookup is dropped if the store may have lacked ids, and openTurn then tries again.
 func (j *job) openTurn() error {
 	for j.turn == nil {
 		if j.needsLookup() {
@@ -113,8 +113,8 @@ func (j *job) needsReplays() bool { return j.batch.LookedUp && !j.hasChosenRepla
 // beginTurn sets j.turn for a job whose ids are looked up. Usually none of them is stored, and the turn gets its verdict at once.
 // A stored id may belong to a topic that was deleted since, so then the verdict waits until the topic is verified.
 //
-// The exception is a comeback: a retry whose earlier attempt has finished records after the client had left. It gets its verdict
-// at once if it can, since a further round trip could make it too slow again.
+// The exception is a comeback: a client has timed out, Oncegate has stored its records all the same, and now the retry comes. It
+// gets its verdict at once if it can, since a further round trip could make the client time out again.
 func (j *job) beginTurn() {
 	table, batch := j.cfg.IDs, j.batch
 	if j.needsReplays() {
@@ -157,5 +157,5 @@ func (j *job) verify(broker *ask.Broker) error {
 	return errNewTopic
 }
 
-// broker returns a Broker that sends its requests to the leader of the job's partition. Unlike j.ask, a job may send with it.
+// broker returns the way for a job to ask its partition's leader. j.ask may send only in the goroutine that reads the requests.
 func (j *job) broker() *ask.Broker { return j.ask.Via(j.ctx, j.w.Ask) }

@@ -28,8 +28,8 @@ func (t *jobTurn) lookAtSkipped() error {
 	var pairs []originals.Pair
 	var written map[ids.ID]int
 	for r := range v.Repeats() {
-		// An earlier attempt may have finished the record after the client had left. That attempt has compared it, and another
-		// round trip could make the retry too slow again.
+		// A record is finished if Oncegate has dealt with it after its client had timed out. It was compared then, and another
+		// round trip could make the client time out again.
 		isFinished := t.progress.IsFinished(r.Index) && !r.Conflicts
 		isCompared := batch.LikenessOf(r.Index) != originals.ByDigest
 		if isFinished || batch.LacksID(r.Index) || isCompared {
@@ -123,8 +123,8 @@ func (t *jobTurn) lookAtSlot(offset int64) (hasOtherMessage bool, err error) {
 }
 
 // compareByMeaning finds out for each pair whether the record means the same as its original, and sets its Likeness. It reads an
-// original from Kafka only if the digests differ, or if the record has a kind header. copies may be nil. It returns all stored
-// records with an id, and a record that equals any of them is a repeat.
+// original from Kafka only if the digests differ, or if the record has a kind header. The function copies, which may be nil,
+// lists all stored records with an id. A record that equals any of them is a repeat.
 func (j *job) compareByMeaning(pairs []originals.Pair, copies func(ids.ID) []ids.Place) error {
 	batch := j.batch
 	look := originals.SecondLook{ID: &batch.Identity, Batch: batch.Raw, Records: batch.Records, Copies: copies}

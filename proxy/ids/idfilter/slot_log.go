@@ -63,19 +63,21 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 	}
 	t.foundFull = t.foundFull || t.latestWrite.Outcome != core.Stored // without a success, another write has filled the slot
 	h, _ := wire.PeekBatch(res.Held)
-	// The writer may go on after this batch, but not if Kafka has no idempotence. Oncegate then checks the sequence numbers
-	// itself, and does not see what others have written.
+	// Tell the writer the sequence number of its next slot. That is not safe if Kafka has no idempotence: Oncegate then checks
+	// the sequence numbers itself, and does not see what others have written.
 	if !t.cfg.Dialer.Emulates() {
 		t.w.PassSlot(slot.Partition, stampOf(slot), h.LastOffsetDelta+1)
 	}
 	identity := batch.Identity
 	identity.Partition = slot.Partition // equal sequence numbers in two partitions are different records
-	got, err := table.ReadStored(t.ctx, res.Held, &identity, func() {})
+	nothingBeforeWait := func() {}
+	got, err := table.ReadStored(t.ctx, res.Held, &identity, nothingBeforeWait)
 	switch {
 	case err != nil:
 		return err
 	case t.core.Recognise(got.Records): // the job's own records; another turn would store those without an id again
-		t.logFields = step.Failure(wire.None) // a success whose fields are unknown
+		success := step.Failure(wire.None) // no error code, and all fields unknown
+		t.logFields = success
 		t.settleWritten(res.Offset)
 	case got.Whole: // compaction has removed nothing
 		table.SettleWholeSlot(batch, got.Records, res.Offset)
@@ -88,13 +90,12 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 	return nil
 }
 
-// mayBeForgotten reports whether the brokers may have forgotten the producer id of a claim's slot. They would then fill the slot
-// a second time, so such a slot is read before it is written. If Kafka has no idempotence, Oncegate itself must remember the
-// producer id.
+// mayBeForgotten reports whether the producer id of a claim's slot may be forgotten: by the brokers, or by Oncegate if Kafka has
+// no idempotence. A retry would then fill the slot a second time, so such a slot is read before it is written.
 //
-// Brokers remember it for a day, counted from the timestamps of its records. They are trusted for half of that day. The slot's
-// age counts from its claim, or from the records' timestamps if these are older. A retry with a new timestamp hides the age of
-// its first attempt.
+// Brokers remember a producer id for a day, counted from its records' timestamps. They are trusted for half of that. The age
+// counts from the claim, or from the batch's timestamps if these are older. A retry with new timestamps hides how old those of
+// its first attempt were.
 func (s *Step) mayBeForgotten(batch *idtable.Batch, c *ids.Claim) bool {
 	age := time.Since(time.UnixMilli(min(c.At, batch.OldestTimestamp)))
 	return age > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)

@@ -124,8 +124,8 @@ func (t *jobTurn) submit() error {
 	return err
 }
 
-// takeVerdict passes the batch's new verdict to the core. If it names the job's reserved slot, that must never get other records,
-// since Kafka stores only the first batch in a slot.
+// takeVerdict passes the batch's new verdict to the core. If the verdict uses the job's reserved slot, it marks that as used. A
+// later turn then reserves another, since Kafka stores only the first batch in a slot.
 func (t *jobTurn) takeVerdict() {
 	v := &t.batch.Verdict
 	t.core.SetVerdict(v)
@@ -151,8 +151,8 @@ func (t *jobTurn) askAboutRivals() {
 // avoidSlot ends a turn without a write, since the verdict's records would overtake an earlier record that has no id. It closes
 // their slot, waits for the batch that has claimed it, or gives it up.
 //
-// It does not fence the slot (fill it with one record), since no record may be written yet. So if the other batch has only
-// paused, its records can still land after newer ones.
+// One risk stays: if that batch has only paused, its records can still land after newer ones. Filling the slot with one record (a
+// fence) would prevent that, but no record may be written yet.
 func (t *jobTurn) avoidSlot() error {
 	t.fallback.NeedsLookup = false
 	err := t.fallback.Run(t.ctx, &t.login, t.batch, resolver.NotShown) // this reason never leads to a fence
@@ -178,7 +178,8 @@ func (t *jobTurn) noteOwnRecords() {
 // OwnsSlot reports whether the batch has claimed the verdict's slot itself, at its last lookup. Otherwise it is a rival there.
 func (t *jobTurn) OwnsSlot() bool { return t.cfg.IDs.Rivals.OwnsSlot(t.batch) }
 
-// Rivalry returns what this process knows of other writes into the verdict's slot, without a round trip.
+// Rivalry returns what this process knows of other writes into the verdict's slot. The core uses it to decide whether the slot
+// must be read back.
 func (t *jobTurn) Rivalry() ids.Rivalry { return t.cfg.IDs.Rivals.Known(t.batch) }
 
 // Stored reports for each record of the batch whether its id is known to be stored by now. It may return nil for none.
@@ -187,7 +188,8 @@ func (t *jobTurn) Stored() []bool { return t.cfg.IDs.StoredRecords(t.batch) }
 // MayHaveLost reports whether Kafka may have lost messages whose ids are still known. A repeat may then need a letter.
 func (t *jobTurn) MayHaveLost() bool { return t.cfg.IDs.MayHaveLost(t.batch) }
 
-// HasOlderOwner reports whether an older job of this connection is about to fill the verdict's slot.
+// HasOlderOwner reports whether an older job of this connection is about to fill the verdict's slot. This job then waits for it,
+// which saves a write and a read.
 func (t *jobTurn) HasOlderOwner() bool { return t.olderOwner() != nil }
 
 // HasReserved reports whether this job has reserved the verdict's slot, in any turn. Otherwise another job has.

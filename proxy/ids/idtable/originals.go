@@ -26,8 +26,8 @@ func (table *Table) MissingOriginals(b *Batch) []originals.Original {
 	return b.redigest()
 }
 
-// redigest gives the batch's table the digests of the originals that were read from Kafka, in place of another rule's. It returns
-// the originals that are needed too, and that nobody has looked for yet. The lock is held.
+// redigest makes the batch's repeats comparable. Where an id has another rule's digests, it gives the batch's table those of the
+// original, if that was read from Kafka. It returns the originals that must still be looked for. The lock is held.
 func (b *Batch) redigest() (missing []originals.Original) {
 	b.Known.Redigest(b.Records, func(r *ids.Record, entry ids.Place) (uint16, ids.LongSum, bool) {
 		o, wasSought := b.originals[storedCopy{r.Fingerprint, entry.Partition, entry.Offset}]
@@ -50,7 +50,8 @@ func (b *Batch) NoteOriginals(missing, results []originals.Original) {
 	}
 }
 
-// IsClaimOver reports whether it is known what the verdict's slot holds. It locks, since another batch may end the claim.
+// IsClaimOver reports whether it is known what the verdict's slot holds, so that nobody need wait for it or read it. It locks,
+// since another batch may end the claim.
 func (table *Table) IsClaimOver(b *Batch) bool {
 	table.mu.Lock()
 	defer table.mu.Unlock()

@@ -183,8 +183,8 @@ func (s *sharedStore) count(*ids.Share) int { return -1 }
 // completeSince returns since when the server has lost no id, or now if nobody knows.
 func (s *sharedStore) completeSince(now int64) int64 { return cmp.Or(s.server.Stats().Since, now) }
 
-// wholeSince returns since when a rule has all ids: the latest of its topics' times. own is the time of this process. It counts
-// only if there are no topics, since other Oncegates may have had the rule for longer.
+// wholeSince returns since when a rule has all ids: the latest of its topics' times. own is that time as this process knows it.
+// It counts only if there are no topics, since other Oncegates may have had the rule for longer.
 func (s *sharedStore) wholeSince(own int64, topics []int64) int64 {
 	if len(topics) == 0 {
 		return own
@@ -192,8 +192,8 @@ func (s *sharedStore) wholeSince(own int64, topics []int64) int64 {
 	return slices.Max(topics)
 }
 
-// beforeNewRules records for each rule that the server has forgotten the ids older than its present window. A longer window does
-// not bring them back.
+// beforeNewRules notes for each rule that the server has forgotten the ids older than its present window. If the rule now gets a
+// longer window, the status must not say that it has all ids of that.
 func (s *sharedStore) beforeNewRules(now int64) {
 	for _, share := range s.table.enforced.Shares() {
 		share.AddedSince(max(share.Whole(), now-share.Window))

@@ -90,11 +90,12 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, wait BeginWait) 
 	return unchecked, nil
 }
 
-// identify makes the ids that come from sequence numbers safe to share. No Oncegate knows all ids of a slot, so equal records are
-// then recognised only in a retry of the same batch.
+// identify marks a batch's ids as meant for a shared store. That matters where ids come from sequence numbers. No Oncegate knows
+// all ids of a slot, so equal records are then recognised only in a retry of the same batch.
 func (s *sharedStore) identify(id *records.Identity) { id.Shared = true }
 
-// beginTurn notes which records have no id. The verdict may give them synthetic ids, which must never reach a lookup.
+// beginTurn notes which records have no id, before the verdict may make up ids for them. NextTurn can then remove these synthetic
+// ids, which must never reach a lookup.
 func (s *sharedStore) beginTurn(b *Batch) { b.withoutDigest.note(b) }
 
 // NextTurn prepares a batch for a further turn. It keeps the lookup if the batch's table knows the next slot, unless isStale says
@@ -107,8 +108,9 @@ func (s *sharedStore) NextTurn(b *Batch, isStale bool) {
 	b.LookedUp = !isStale && b.canSkipLookup()
 }
 
-// Reconsider prepares a new verdict for a batch that has conflicted with pending ids, and now knows what their slot holds. Ids
-// that have become free need a claim, so it asks for another lookup, unless the next slot is known or a conflict remains.
+// Reconsider decides whether a batch needs another lookup. The batch was to be refused for a conflict with pending ids, and has
+// now learnt what their slot holds. If these ids are free now, only a lookup can claim them. It needs none if its next slot is
+// known, or if a conflict remains.
 func (s *sharedStore) Reconsider(b *Batch) {
 	b.LookedUp = b.canSkipLookup() || b.Known.Refuses(b.Records) != nil
 }
@@ -228,15 +230,15 @@ func (s *sharedStore) IsExpired(b *Batch) bool {
 }
 
 // save tells the server which ids of a finished claim are stored, and which are free, so that other Oncegates need not read the
-// slot. An unresolved id is not freed: it stays pending in its old slot until a later claim has stored its second copy.
+// slot. An unresolved id is not freed: it stays pending in this slot until a later claim has stored its second copy.
 // fromResponse says that the broker's response alone has decided, which allows a cheaper update. The lock is held.
 func (s *sharedStore) save(b *Batch, c *ids.Claim, fromResponse bool) {
 	window := s.table.WindowOf(b.Rule)
 	if !b.isUnresolved(c.Slot) {
 		s.server.Settle(b.Known, c, fromResponse, window)
 	}
-	for _, old := range b.unresolved {
-		s.server.SettleStored(b.Known, old, window)
+	for _, earlier := range b.unresolved {
+		s.server.SettleStored(b.Known, earlier, window)
 	}
 }
 
