@@ -26,4 +26,17 @@
 // success does not show what the slot holds. The job then reads it, and takes a further turn for the records that are left.
 //
 // dedup/turn/testdata/payment.txt tells the same story as a dialogue.
+//
+// # The way of a tombstone
+//
+// On a compacted topic, a record key must end with the value that was sent last. A program sends "delete k", and then "set k"
+// with the id 9. They are stored at the offsets 10 and 11. Then the program runs again, and sends both once more.
+//
+// The tombstone has no id, so it can't be recognised, and is stored again, at 12. It is an old record: one that may have been
+// sent before, and still replaces the value of its key. Before it is written, it opens the barrier of k, which says that an old
+// record is on its way. With the broker's success, the barrier is closed, and says where that record lies.
+//
+// "set k" is a repeat. If it were skipped, k would stay deleted. But its original, at 11, lies before the barrier. So it is
+// stored again, at 13. This is a replay (Step.chooseReplays). A later value of k with a new id ends the barrier, and repeats are
+// skipped as before. The core dedup/replay decides all this.
 package idfilter

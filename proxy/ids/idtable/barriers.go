@@ -12,9 +12,10 @@ import (
 	"github.com/oncegate/oncegate/internal/store/redisstore"
 )
 
-// This file keeps the barriers in both stores. Without its barrier, a skipped repeat could leave a record key with the wrong last
-// value. A change is an opening, before an old record is written, or a closing, which gives its offset. A barrier is live until a
-// value with a new id follows its old records. Table.barriers has this process's newest changes. "The lock" is Table.mu.
+// This file keeps the barriers, in memory or in a shared store. A client sends "delete k, set k" twice. Only k's barrier shows
+// that the second "set k" must not be skipped. A change is an opening, before an old record is written, or a closing, which gives
+// its offset. A barrier is live until a new value follows its old records. Table.barriers has this process's latest changes. "The
+// lock" is Table.mu.
 
 // barrierName names a barrier in Table.barriers.
 type barrierName struct {
@@ -27,8 +28,8 @@ func (b *Batch) barrierName(recordKey uint64) barrierName {
 	return barrierName{recordKey, b.Identity.Partition, b.TopicID}
 }
 
-// changeBarriers applies some openings or some closings in the batch's partition, in this process and in the store. It also marks
-// the topic as one with old records, so that its later batches look for barriers. The lock is held.
+// changeBarriers opens or closes barriers in the batch's partition, in this process and in the store, where later repeats find
+// them. It also marks the topic as one with old records, or its later batches would not look for barriers. The lock is held.
 func (table *Table) changeBarriers(b *Batch, all []replay.Change) {
 	if len(all) == 0 {
 		return
@@ -50,29 +51,39 @@ func (b *Batch) AwaitOpenings() {
 	b.openings = nil
 }
 
-// The memory store keeps a barrier as an entry among the ids, under a made-up id. So it is forgotten after the ids that it
-// concerns. The entry's offset is the barrier's end. If an idempotent producer has opened it, a second entry has that sequence
-// number as its offset. A letter in the made-up id tells the kinds of entries apart. An opening is only written to the journal.
+// The memory store keeps a barrier as an entry among the ids, under a made-up id. So it is forgotten only after the ids that it
+// concerns. A letter in the made-up id tells the kinds of entries apart. An entry has room for one offset, so a barrier needs up
+// to two: one for its end, and one for the sequence number that has opened it. An opening is only written to the journal.
 
 const (
 	openEnd       = 1<<47 - 1 // the offset that marks a saved barrier as open
 	unknownOpener = 1         // Barrier.Open if no batch of this process has opened it, as after a restart
 )
 
-// id returns the made-up id of the entry that holds the barrier's end.
-func (n barrierName) id() ids.ID { return ids.ID{n.recordKey, 'O'<<56 | uint64(uint32(n.partition))} }
-
-// idOf returns the made-up id of the entry that holds the sequence number with which a producer has opened the barrier.
-func (n barrierName) idOf(by replay.Stamp) ids.ID {
-	const odd = 0x9e3779b97f4a7c15
-	return ids.ID{n.recordKey + uint64(by.ProducerID+1)*odd, 'B'<<56 | uint64(uint16(by.Epoch))<<32 | uint64(uint32(n.partition))}
+// id returns the made-up id of the entry that holds the barrier's end: the offset before which its old records lie.
+func (n barrierName) id() ids.ID {
+	const kindEnd = 'O'
+	return ids.ID{n.recordKey, kindEnd<<56 | uint64(uint32(n.partition))}
 }
 
-// unresolvedID returns the made-up id of the entry that marks an id as unresolved.
-func unresolvedID(id replay.ShortID) ids.ID { return ids.ID{uint64(id), 'U' << 56} }
+// idOf returns the made-up id of the entry that holds the sequence number with which a producer has opened the barrier. That
+// number tells a retry from a repeat, even after a restart. A producer sends "set k, delete k", and retries "set k". Its lower
+// sequence number shows that it belongs before the tombstone. A replay would bring k back.
+func (n barrierName) idOf(by replay.Stamp) ids.ID {
+	const kindOpener = 'B'
+	const odd = 0x9e3779b97f4a7c15 // spreads the producer id over all bits
+	keyAndProducer := n.recordKey + uint64(by.ProducerID+1)*odd
+	return ids.ID{keyAndProducer, kindOpener<<56 | uint64(uint16(by.Epoch))<<32 | uint64(uint32(n.partition))}
+}
+
+// unresolvedID returns the made-up id of the entry that tells the next process that an id is unresolved.
+func unresolvedID(id replay.ShortID) ids.ID {
+	const kindUnresolved = 'U'
+	return ids.ID{uint64(id), kindUnresolved << 56}
+}
 
 // restoreBarriers searches the loaded journal for barriers and unresolved ids. It marks their topics as having old records, and
-// gives the unresolved ids to the core. Otherwise repeats that need a replay would be skipped after a restart.
+// gives the unresolved ids to dedup/replay. Otherwise repeats that need a replay would be skipped after a restart.
 func (m *memoryStore) restoreBarriers() {
 	for _, run := range m.table.enforced.Runs() {
 		m.table.enforced.Each(run, func(id ids.ID, at ids.Place) {
@@ -91,10 +102,11 @@ func (m *memoryStore) restoreBarriers() {
 // readBarriers does nothing, since the memory has all its barriers at hand.
 func (m *memoryStore) readBarriers(context.Context, []*Batch, BeginWait) error { return nil }
 
-// barrierOf returns the barrier of a record key in the batch's partition, or the zero Barrier. It prefers this process's newest
-// changes, and otherwise rebuilds the barrier from its saved entries. The lock is held.
+// barrierOf returns a record key's barrier in the batch's partition, which decides whether its repeats are replayed. It is zero
+// if there is none. It is rebuilt from its saved entries if Table.barriers lacks it, as after a restart. The lock is held.
 func (m *memoryStore) barrierOf(b *Batch, recordKey uint64) replay.Barrier {
-	// The unread rest of the partition may have old records. So report an open barrier: a duplicate is better than a wrong value.
+	// While ids are still being read from the partition, its unread rest may have old records. So report an open barrier:
+	// a duplicate is better than a wrong last value.
 	if b.Compacted && m.table.filler.IsHalfRead(b.TopicID, b.Identity.Partition) {
 		return replay.Barrier{Open: unknownOpener, By: replay.Stamp{ProducerID: -1}}
 	}
@@ -132,7 +144,7 @@ func (m *memoryStore) saveBarriers(b *Batch, changes []replay.Change) {
 		if barrier.Open != 0 {
 			barrier.End = openEnd
 		} else if !barrier.IsLive() {
-			barrier.End = 0 // a newer value has ended it
+			barrier.End = 0 // a new value has ended it
 		}
 		add(name.id(), barrier.End)
 		isOpenedByProducer := b.Producer.ID >= 0 && barrier.By.ProducerID == b.Producer.ID
@@ -149,26 +161,27 @@ func (m *memoryStore) saveBarriers(b *Batch, changes []replay.Change) {
 	}
 }
 
-// saveUnresolved marks some freed ids as unresolved in the journal. Otherwise the next process would take their records for new
-// values, and skip the repeats that follow them. The lock is held.
-func (m *memoryStore) saveUnresolved(b *Batch, free []replay.ShortID) {
+// saveUnresolved saves in the journal that some ids are unresolved. Otherwise the next process would take their records for new
+// values, and skip the repeats that must follow them. The lock is held.
+func (m *memoryStore) saveUnresolved(b *Batch, unresolved []replay.ShortID) {
 	if m.table.journal == nil {
 		return
 	}
 	m.registerTopic(b.TopicID, b)
-	all := make([]ids.Stored, len(free))
-	for i, id := range free {
+	all := make([]ids.Stored, len(unresolved))
+	for i, id := range unresolved {
 		all[i] = ids.Stored{ID: unresolvedID(id), Partition: b.Identity.Partition}
 		m.table.enforced.Add(b.TopicID, all[i].ID, all[i].Place)
 	}
 	m.table.journal.Added(b.TopicID, all)
 }
 
-// saveUnresolved does nothing. In a shared store, an unresolved id stays pending, so no Oncegate takes its record for a new one.
+// saveUnresolved does nothing. In a shared store, an unresolved id stays pending, so no Oncegate takes it for a new value.
 func (s *sharedStore) saveUnresolved(*Batch, []replay.ShortID) {}
 
-// readBarriers fetches the barriers of all record keys that have repeats into Batch.sharedBarriers, in one round trip. Other
-// Oncegates may have set them. If the store fails, it returns the error, unless the batches must be written anyway.
+// readBarriers fills Batch.sharedBarriers for the record keys that have repeats, in one round trip. Another Oncegate may have
+// stored "delete k", and a repeat of "set k" must then be replayed here. If the store fails, it returns the error, unless the
+// user (Config.Forward) or acks=0 demands that the batches are written anyway.
 func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch, wait BeginWait) error {
 	var queries []redisstore.BarrierQuery
 	var askers []*Batch
@@ -224,7 +237,7 @@ func (s *sharedStore) saveBarriers(b *Batch, all []replay.Change) {
 }
 
 // ownBarriers returns the live barriers of this process, and the longest window of any rule. A server that has lost its data gets
-// them back with the ids, for that window. Ids without their barriers could leave a wrong last value.
+// them back with the ids, and keeps them that long. With the ids alone, it would let repeats be skipped that need a replay.
 func (s *sharedStore) ownBarriers() (all []redisstore.BarrierQuery, window time.Duration) {
 	table := s.table
 	table.mu.Lock()
