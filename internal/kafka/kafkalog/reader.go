@@ -35,6 +35,7 @@ type Reader struct {
 
 	highWatermark int64         // as of the last read
 	wait          time.Duration // how long the broker may take for records below highWatermark; see readNext
+	largestBatch  int32         // that HeadersFrom has seen
 }
 
 // post sends a request. If the connection allows it, the next request shares its round trip.

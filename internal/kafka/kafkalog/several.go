@@ -44,11 +44,13 @@ func (r *Reader) fetchEach(ctx context.Context, offsets map[int32]int64, size in
 // HeadersFrom returns the headers of a few batches from an offset on, for each partition that shows any. It fails
 // if the leader refuses a partition for now. One that it refuses for good shows none.
 func HeadersFrom(ctx context.Context, r *Reader, offsets map[int32]int64) (map[int32][]*wire.BatchHeader, error) {
+	// A batch beyond the size comes only for the first partition. So the size grows with the batches, or each partition would
+	// cost a round trip.
 	const usualBatch = 16 << 10
 	found, left := make(map[int32][]*wire.BatchHeader), maps.Clone(offsets)
 	for before := -1; len(left) > 0 && len(found) > before; {
 		before = len(found)
-		answers, err := r.fetchEach(ctx, left, usualBatch)
+		answers, err := r.fetchEach(ctx, left, max(usualBatch, r.largestBatch))
 		if err != nil {
 			return nil, err
 		}
@@ -56,7 +58,8 @@ func HeadersFrom(ctx context.Context, r *Reader, offsets map[int32]int64) (map[i
 			if p.ErrorCode != wire.None && p.ErrorCode != wire.OffsetOutOfRange && !IsFinal(sarama.KError(p.ErrorCode)) {
 				return nil, fmt.Errorf("can't read %s/%d: %w", r.Topic, index, sarama.KError(p.ErrorCode))
 			}
-			headers(p.RecordBatches, func(h *wire.BatchHeader, _ []byte) {
+			headers(p.RecordBatches, func(h *wire.BatchHeader, batch []byte) {
+				r.largestBatch = max(r.largestBatch, int32(len(batch)))
 				found[index] = append(found[index], h)
 				delete(left, index)
 			})

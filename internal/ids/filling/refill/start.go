@@ -5,12 +5,10 @@ package refill
 //
 // A batch that was written in the window proves that all later ones were, too. But a batch with old timestamps and no date proves
 // nothing: it may have no id, or have gone past Oncegate. So a binary search can end too early, and each result is
-// checked by looking further back, in steps that double.
+// checked by looking further back, in steps that double. That finds dated messages unless more undated ones follow them.
 
-const (
-	firstStep  = 32       // one look shows about so many messages
-	maxUndated = 16 << 10 // a longer run of messages without a date hides the dates before it
-)
+// maxUndated limits the looks into a log without dates. A longer run of messages without a date hides the dates before it.
+const maxUndated = 16 << 10
 
 // Seen is a batch that a look has shown.
 type Seen struct {
@@ -63,6 +61,6 @@ func (s *StartSearch) Saw(batches []Seen) {
 	case from <= s.oldest || s.Start-from >= maxUndated:
 		s.back = 0
 	default:
-		s.back = max(firstStep, 2*(s.Start-from))
+		s.back = 2 * (s.Start - from)
 	}
 }
