@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/zap"
 
+	"github.com/oncegate/oncegate/internal/ids/filling/refill"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
@@ -51,6 +52,29 @@ func TestIDsAreReadFromTheirTopic(t *testing.T) {
 		Eventually(t, "the keys of the whole window are known", func() bool { return r.IDStats().Whole > 50*time.Minute })
 		r, dir = killed(t, broker, dir)
 	}
+}
+
+// Another writer has stored ids while this Oncegate was stopped, as an earlier release does after a rollback. Writes wait until
+// these are read, also beyond the short wait for ids that were never known.
+func TestWritesWaitForIDsFromTheTimeOfAStop(t *testing.T) {
+	t.Parallel()
+	broker, dir, now := NewBroker(t), t.TempDir(), time.Now().UnixMilli()
+	t.Run("before the stop", func(t *testing.T) {
+		r := podOn(t, broker, idsIn(dir), filling)
+		Expect(t, "first", r.Insist(t, Plain(0, "a", now)), Answer{0, 0, 0})
+		Eventually(t, "the window is read", func() bool { return r.IDStats().Whole > 50*time.Minute })
+	})
+	Expect(t, "another writer", podOn(t, broker).Insist(t, Plain(0, "b", now)), Answer{0, 0, 1})
+
+	release := make(chan struct{})
+	broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		fake.Hold(broker, release)
+		return nil, nil, false
+	})
+	r := podOn(t, broker, idsIn(dir), filling, func(c *proxy.Config) { c.GiveUp = (refill.MaxStall + 1000) * time.Millisecond })
+	Expect(t, "while ids are read", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "b", now)))[0].Code, wire.RequestTimedOut)
+	close(release)
+	Expect(t, "afterwards", r.Insist(t, Plain(0, "b", now)), Answer{0, 0, 1})
 }
 
 // A partition has no leader, or its followers lag. Only the producers of its topic have to wait until
