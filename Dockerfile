@@ -37,6 +37,8 @@ COPY --from=build /licenses /licenses
 COPY --from=build /oncegate /oncegate
 COPY --from=build /state/ /
 ENV XDG_STATE_HOME=/var/lib
+# So the default for STATE_DIR works with a read-only root, and outlasts a container that Compose replaces.
+VOLUME /var/lib/oncegate
 # A number, not a name: for runAsNonRoot, Kubernetes can't look up a name, since
 # the image has no /etc/passwd.
 USER 65532:65532

@@ -39,6 +39,9 @@ func NeedsStateDir(cause error) error {
 // defaultStateDir follows the XDG Base Directory Specification. The address keeps two Oncegates on one machine apart, and leads
 // a restarted one to its own files.
 func defaultStateDir(values map[string]string, listen Address) (string, error) {
+	if values[inPodVar] != "" { // the journal would be gone after each kill, which is when it is needed
+		return "", errors.New("a container in a pod loses its files at each restart, unless they are on a volume")
+	}
 	if _, port, _ := net.SplitHostPort(string(listen)); port == "0" {
 		return "", errors.New("it is named after LISTEN_ADDRESS, whose port is 0")
 	}

@@ -100,6 +100,7 @@ func (r *release) config() v1.Config {
 	return v1.Config{
 		User:        "65532:65532",
 		Env:         []string{"XDG_STATE_HOME=/var/lib"},
+		Volumes:     map[string]struct{}{"/var/lib/oncegate": {}},
 		Entrypoint:  []string{"/oncegate"},
 		Healthcheck: &v1.HealthConfig{Test: []string{"CMD", "/oncegate", "check"}, Interval: 10 * time.Second, Timeout: 5 * time.Second},
 		Labels: map[string]string{

@@ -94,6 +94,9 @@ func TestSameAsTheDockerfile(t *testing.T) {
 		"USER " + c.User: true, "ENV " + c.Env[0]: true, "ENTRYPOINT " + list(c.Entrypoint): true,
 		fmt.Sprintf("HEALTHCHECK --interval=%v --timeout=%v CMD %s", c.Healthcheck.Interval, c.Healthcheck.Timeout, list(c.Healthcheck.Test[1:])): true,
 	}
+	for path := range c.Volumes {
+		want["VOLUME "+path] = true
+	}
 	for name, value := range c.Labels {
 		want[fmt.Sprintf("%s=%q", name, value)] = true
 	}

@@ -63,7 +63,7 @@ func TestInAPodAFileCanEnforceOnlyWithAStore(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "rules")
 			rewrite(t, file, "a key observe")
-			w := startWatched(t, inPod, "POD_WARNINGS=", "IDEMPOTENCY_KEYS_FILE="+file, "IDEMPOTENCY_STORE="+store)
+			w := startWatched(t, inPod, "POD_WARNINGS=", "IDEMPOTENCY_KEYS_FILE="+file, "IDEMPOTENCY_STORE="+store, "STATE_DIR="+t.TempDir())
 			w.hangUp()
 			rewrite(t, file, "a key enforce")
 			w.hangUp()

@@ -40,7 +40,7 @@ func startWatchedBefore(t *testing.T, broker string, settings ...string) *watche
 	served := make(chan error, 1)
 	go func() { served <- serve(ctx, clitest.Environ(t), cfg, zap.New(core)) }()
 	t.Cleanup(func() { stop(); <-served })
-	wait.Until(t, "it has started", func() bool { return logs.FilterMessageSnippet("bootstrap server").Len() > 0 })
+	wait.Until(t, "it has started", func() bool { return logs.FilterMessageSnippet("a restart of Oncegate").Len() > 0 })
 	return &watched{t, string(cfg.AdminAddress), logs}
 }
 

@@ -19,11 +19,13 @@ func makeDefaultStateDir(cfg *config.Config, log *zap.Logger) error {
 	}
 	err := os.MkdirAll(cfg.StateDir, 0o700)
 	if err == nil {
+		err = os.Chmod(cfg.StateDir, 0o700) // it may have existed
+	}
+	if err == nil {
 		err = probeIDs(cfg)
 	}
 	switch {
 	case err == nil:
-		log.Info("ids and messages in flight are kept in a default directory; STATE_DIR names another", zap.String("STATE_DIR", cfg.StateDir))
 	case cfg.IdempotencyKeys.Enforces():
 		return config.NeedsStateDir(err)
 	default:

@@ -28,6 +28,9 @@ func withHome(t *testing.T, settings ...string) (broker, dir string) {
 func TestARuleKeepsItsIDsWithoutASetting(t *testing.T) {
 	t.Parallel()
 	broker, dir := withHome(t, enforced, "IDEMPOTENCY_REBUILD=off")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
 	for _, start := range []string{"first", "second"} {
 		t.Run(start, func(t *testing.T) {
 			clitest.Produce(t, clitest.Producer(t, clitest.StartProxy(t)), "payments", kgo.Record{Value: []byte(`{"id":7}`)})
@@ -65,12 +68,13 @@ func TestARuleIsNotEnforcedWithoutADirectory(t *testing.T) {
 		code           int
 	}{
 		"no home":      {"HOME=", "neither XDG_STATE_HOME nor HOME", 2},
+		"in a pod":     {inPod + " IDEMPOTENCY_STORE=memory", "a container in a pod", 2},
 		"any port":     {"LISTEN_ADDRESS=127.0.0.1:0", "port is 0", 2},
 		"no directory": {"XDG_STATE_HOME=" + clitest.FileWith(t, ""), "not a directory", 1},
 		"locked":       {"ADMIN_ADDRESS=127.0.0.1:0", "another Oncegate uses it", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			clitest.Set(t, c.setting)
+			clitest.Set(t, strings.Fields(c.setting)...)
 			clitest.Expect(t, "--brokers 127.0.0.1:1", c.code, c.cause, "set STATE_DIR", "or IDEMPOTENCY_STORE")
 		})
 	}
