@@ -108,10 +108,10 @@ func (j *job) refuseFinally(a wire.PartitionResponse) {
 	}
 }
 
-// failureFor handles the error that has ended a job. If it can, it deals with the job's parts alone, and returns nil: they are
+// handleFailure handles the error that has ended a job. If it can, it deals with the job's parts alone, and returns nil: they are
 // refused, go back to the writer, or are written unchecked (acks=0). Otherwise it returns an error for all waiting parts of the
 // partition. The client then sends them all again, so none overtakes the failed ones.
-func (j *job) failureFor(err error) *wire.PartitionResponse {
+func (j *job) handleFailure(err error) *wire.PartitionResponse {
 	if err == nil || err == errNewTopic { // the next job reads the ids again
 		return nil
 	}

@@ -45,7 +45,7 @@ func (s *Step) learnLogEnds(jobs []*job) {
 	isKnown := func(at topics.Partition) bool { _, known := s.cfg.IDs.LogEnd(at); return known }
 	for _, j := range jobs {
 		if !isKnown(j.partition()) {
-			wanted = append(append(wanted, j.partition()), j.neighbours()...)
+			wanted = append(append(wanted, j.partition()), j.takeNeighboursToAsk()...)
 		}
 	}
 	if wanted = slices.DeleteFunc(wanted, isKnown); len(wanted) < 2 {
@@ -64,9 +64,9 @@ func (s *Step) learnLogEnds(jobs []*job) {
 // neighbourPause is how many seconds lie between two questions about a topic's other partitions. The broker may refuse them.
 const neighbourPause = 60
 
-// neighbours returns the partitions of the job's topic that have the same leader, so that one request gets all their end offsets.
-// It returns them only once in neighbourPause. If the broker refuses some, not every job should ask for them again.
-func (j *job) neighbours() (all []topics.Partition) {
+// takeNeighboursToAsk returns the partitions of the job's topic that have the same leader, so that one request gets all their end
+// offsets. It returns them only once in neighbourPause. If the broker refuses some, not every job should ask for them again.
+func (j *job) takeNeighboursToAsk() (all []topics.Partition) {
 	own, now := j.partition(), j.cfg.Clock.Seconds()
 	j.mu.Lock()
 	askedAt, wasAsked := j.askedEnds.Get(own.Topic)

@@ -31,7 +31,7 @@ func (s *Step) Filter(round []*writer.Job) {
 		}
 	}
 	s.learnLogEnds(jobs)
-	if ready := filterJobs(jobs, (*job).mayLookUpNow); len(ready) > 1 {
+	if ready := filterJobs(jobs, (*job).tryBeginLookup); len(ready) > 1 {
 		_ = s.openTurns(ready) // each job repeats by itself what has failed
 	}
 	var running sync.WaitGroup

@@ -83,7 +83,7 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 		table.SettleWholeSlot(batch, got.Records, res.Offset)
 	default:
 		table.SettleCompactedSlot(batch, got.Records, int(h.LastOffsetDelta)+1, res.Offset)
-		if isAnyMissing := table.SaveUnresolved(batch, batch.Raw); isAnyMissing {
+		if isAnyUnresolved := table.SaveUnresolved(batch, batch.Raw); isAnyUnresolved {
 			t.report.NoticeRule(batch.Topic, notice.AgainUnresolved)
 		}
 	}

@@ -100,7 +100,7 @@ func (t *jobTurn) finish(step turn.Step) (isJobOver bool, err error) {
 		t.rejectConflicts(step.Records, ", or its original can't be read any more (conflict=reject)")
 		return true, nil
 	case turn.Refuse:
-		return t.checkRefusal()
+		return t.confirmAndReject()
 	case turn.AwaitOwner:
 		return false, t.awaitOwner()
 	case turn.AvoidSlot:

@@ -231,7 +231,7 @@ func (rep *Reporter) SaveUnchecked(topic []byte, topicID kafkaid.TopicID) {
 // noticeUnknownPolicy warns that repeats were skipped on a topic that may be compacted: the broker does not tell. If it is, a
 // skipped repeat can leave an old value as the last one of its record key.
 func (rep *Reporter) noticeUnknownPolicy(batch *idtable.Batch) {
-	// SkipsCompacted is true for an id of only record key or content. For such a rule, package idfilter gives a notice itself.
+	// IsOffOnCompacted is true for an id of only record key or content. For such a rule, package idfilter gives a notice itself.
 	if rep.cfg.IsPolicyUnknown(batch.TopicID) && batch.Rule.DependsOnPolicy() && !batch.Identity.IsOffOnCompacted() {
 		rep.client.Notice(notices.Notice{Kind: notice.PolicyUnknown, Topic: batch.Topic})
 	}

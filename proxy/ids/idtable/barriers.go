@@ -60,16 +60,16 @@ const (
 	unknownOpener = 1         // Barrier.Open if no batch of this process has opened it, as after a restart
 )
 
-// id returns the made-up id of the entry that holds the barrier's end: the offset before which its old records lie.
-func (n barrierName) id() ids.ID {
+// endID returns the made-up id of the entry that holds the barrier's end: the offset before which its old records lie.
+func (n barrierName) endID() ids.ID {
 	const kindEnd = 'O'
 	return ids.ID{n.recordKey, kindEnd<<56 | uint64(uint32(n.partition))}
 }
 
-// idOf returns the made-up id of the entry that holds the sequence number with which a producer has opened the barrier. That
+// openerID returns the made-up id of the entry that holds the sequence number with which a producer has opened the barrier. That
 // number tells a retry from a repeat, even after a restart. A producer sends "set k, delete k", and retries "set k". Its lower
 // sequence number shows that it belongs before the tombstone. A replay would bring k back.
-func (n barrierName) idOf(by replay.Stamp) ids.ID {
+func (n barrierName) openerID(by replay.Stamp) ids.ID {
 	const kindOpener = 'B'
 	const odd = 0x9e3779b97f4a7c15 // spreads the producer id over all bits
 	keyAndProducer := n.recordKey + uint64(by.ProducerID+1)*odd
@@ -92,7 +92,7 @@ func (m *memoryStore) restoreBarriers() {
 			case unresolvedID(short):
 				m.table.replays.NoteUnresolved(short)
 				fallthrough
-			case barrierName{recordKey: id[0], partition: at.Partition}.id():
+			case barrierName{recordKey: id[0], partition: at.Partition}.endID():
 				m.table.topicsWithOldRecords.Store(run.Topic().ID, nil)
 			}
 		})
@@ -107,14 +107,14 @@ func (m *memoryStore) readBarriers(context.Context, []*Batch, BeginWait) error {
 func (m *memoryStore) barrierOf(b *Batch, recordKey uint64) replay.Barrier {
 	// While ids are still being read from the partition, its unread rest may have old records. So report an open barrier:
 	// a duplicate is better than a wrong last value.
-	if b.Compacted && m.table.filler.IsHalfRead(b.TopicID, b.Identity.Partition) {
+	if b.LastValueCounts && m.table.filler.IsHalfRead(b.TopicID, b.Identity.Partition) {
 		return replay.Barrier{Open: unknownOpener, By: replay.Stamp{ProducerID: -1}}
 	}
 	name := b.barrierName(recordKey)
 	if own, ok := m.table.barriers.Get(name); ok {
 		return own
 	}
-	at, ok := m.table.enforced.Find(name.id())
+	at, ok := m.table.enforced.Find(name.endID())
 	if !ok {
 		return replay.Barrier{}
 	}
@@ -123,7 +123,7 @@ func (m *memoryStore) barrierOf(b *Batch, recordKey uint64) replay.Barrier {
 		barrier.End, barrier.Open = 0, unknownOpener
 	}
 	by := replay.Stamp{ProducerID: b.Producer.ID, Epoch: b.Epoch}
-	if at, ok := m.table.enforced.Find(name.idOf(by)); ok { // the batch's own producer has opened it
+	if at, ok := m.table.enforced.Find(name.openerID(by)); ok { // the batch's own producer has opened it
 		by.Sequence = int32(at.Offset)
 		barrier.By = by
 	}
@@ -146,10 +146,10 @@ func (m *memoryStore) saveBarriers(b *Batch, changes []replay.Change) {
 		} else if !barrier.IsLive() {
 			barrier.End = 0 // a new value has ended it
 		}
-		add(name.id(), barrier.End)
+		add(name.endID(), barrier.End)
 		isOpenedByProducer := b.Producer.ID >= 0 && barrier.By.ProducerID == b.Producer.ID
 		if isOpenedByProducer {
-			add(name.idOf(barrier.By), int64(barrier.By.Sequence))
+			add(name.openerID(barrier.By), int64(barrier.By.Sequence))
 		}
 	}
 	m.registerTopic(b.TopicID, b)
@@ -214,7 +214,7 @@ func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch, wait Begin
 			b.sharedBarriers[queries[i].RecordKey] = queries[i].Barrier
 		case prefersError, ctx.Err() != nil:
 			return err
-		case b.Compacted: // assume an open barrier: a duplicate is better than a wrong last value
+		case b.LastValueCounts: // assume an open barrier: a duplicate is better than a wrong last value
 			b.sharedBarriers[queries[i].RecordKey] = replay.Barrier{Open: unknownOpener, By: replay.Stamp{ProducerID: -1}}
 		}
 	}

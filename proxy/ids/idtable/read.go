@@ -67,7 +67,7 @@ func (table *Table) SetContent(b *Batch, got *Reading, policy Policy) {
 	// however often it comes.
 	lastValueCounts := policy.IsCompacted || b.Rule.Precaution == PrecautionOn // the rule can ask for that on any topic
 	b.ValuesAreOld = lastValueCounts || policy.IsUnknown
-	b.Compacted = lastValueCounts && !b.Identity.OnCompacted // with compacted=enforce, no record key has two values
+	b.LastValueCounts = lastValueCounts && !b.Identity.OnCompacted // with compacted=enforce, no record key has two values
 	b.readRecordKeys(table, &got.Identified, decoded)
 	b.RetryCounters, b.WithoutID = decoded.Counters(&b.Identity), got.Lacking
 }

@@ -102,9 +102,9 @@ func (s *sharedStore) beginTurn(b *Batch) { b.withoutDigest.note(b) }
 // that other batches may have changed its ids. With a new claim in each turn, the records might never come together in one slot.
 func (s *sharedStore) NextTurn(b *Batch, isStale bool) {
 	s.table.mu.Lock()
-	s.table.repeatRaced(b) // a value that another batch has stored too early is stored again
+	s.table.replayRaced(b) // a value that another batch has stored too early is stored again
 	s.table.mu.Unlock()
-	b.withoutDigest.reset(s.table, b) // removes the synthetic ids that were not stored
+	b.withoutDigest.removeSyntheticIDs(s.table, b) // removes the synthetic ids that were not stored
 	b.LookedUp = !isStale && b.canSkipLookup()
 }
 
@@ -127,7 +127,7 @@ func (s *sharedStore) Outage() hold.Outage { return redisstore.OutageOf(s.server
 // the slot is still open. A slot without writers in another partition is closed instead, so the records get a new one.
 func (s *sharedStore) AddWriter(ctx context.Context, b *Batch) (isOpen bool, err error) {
 	slot := b.Verdict.Claim.Slot
-	if isCounted := b.UseSlot(slot); isCounted {
+	if isCounted := b.TakeUnusedSlot(slot); isCounted {
 		return true, nil
 	}
 	inOtherPartition := slot.Partition != b.NewSlot.Partition
@@ -174,7 +174,7 @@ func (s *sharedStore) Close(ctx context.Context, b *Batch) (isClosed bool, err e
 // release frees the ids that the batch has claimed for its NewSlot, and will not write there. They stay pending if
 // another batch has begun to write one of them, or if the server is down.
 func (s *sharedStore) release(ctx context.Context, b *Batch) {
-	hasClaimed := b.UseSlot(b.NewSlot)
+	hasClaimed := b.TakeUnusedSlot(b.NewSlot)
 	if !hasClaimed {
 		return
 	}

@@ -51,7 +51,7 @@ func (f *Fallback) Run(ctx context.Context, l *Login, batch *idtable.Batch, why 
 	canFence := why == resolver.Unreadable && slot.Partition == batch.Producer.Partition
 	switch {
 	case f.NeedsLookup, ctx.Err() != nil: // it has waited, so the next turn looks again; or the job has ended
-	case canFence && l.table.MayGetOldValue(batch, batch.Raw): // a delayed write could replace a newer value of a record key
+	case canFence && l.table.MayBeFilledLate(batch, batch.Raw): // a delayed write could replace a newer value of a record key
 		f.toFence = slot
 	default:
 		f.Abandon(l, batch, why)
