@@ -50,16 +50,16 @@ func (b *Batch) NoteOriginals(missing, results []originals.Original) {
 	}
 }
 
-// IsClaimOver reports whether it is known what the verdict's slot holds, so that nobody need wait for it or read it. It locks,
-// since another batch may end the claim.
+// IsClaimOver reports whether it is known what the verdict's slot holds. A batch that conflicts with ids pending there can then
+// stop waiting for the log to show them. It locks, since another batch may end the claim.
 func (table *Table) IsClaimOver(b *Batch) bool {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	return b.Verdict.Claim.Over()
 }
 
-// Refuses returns the conflicts for which a batch must be refused under conflict=reject, or nil. It claims nothing, so it can be
-// asked before the verdict. The batch's ids must be looked up.
+// Refuses returns the conflicts for which conflict=reject would refuse a batch, or nil. They must be known before replays are
+// chosen, or one could be stored as a replay. Unlike a verdict, it claims nothing. The batch's ids must be looked up.
 func (table *Table) Refuses(b *Batch) *ids.Refusal {
 	table.mu.Lock()
 	defer table.mu.Unlock()

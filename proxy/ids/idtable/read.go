@@ -37,9 +37,9 @@ func (table *Table) NewBatch(o Origin) *Batch {
 	b.Identity.Topic, b.Identity.Partition, b.Identity.Sequences = o.Topic, o.Producer.Partition, true
 	table.claims.identify(&b.Identity)
 	// If the client logs in itself, Oncegate has no user, so it can't keep a conflict in a letter or read its original. It then
-	// rejects conflicts, as with conflict=reject, which needs neither. A client with acks=0 would not see that error.
-	mustRejectConflicts := o.Rule.KeepsOnlyConflicts() && !o.Acks0 && o.HasOwnLogin
-	if mustRejectConflicts {
+	// refuses conflicts, as conflict=reject does, which needs neither. Not with acks=0: that client would not see the error.
+	mustRefuseConflicts := o.Rule.KeepsOnlyConflicts() && !o.Acks0 && o.HasOwnLogin
+	if mustRefuseConflicts {
 		b.Identity.Compare, b.Identity.Exact = o.Rule.Compare, true
 	}
 	return b
@@ -89,13 +89,15 @@ type Reading struct {
 // first, so that the caller can send what it has buffered. Its error is ErrUnreadable or ErrNoSchema. The caller must release the
 // result's Batch before it waits for the network, since other batches may need that memory.
 func (table *Table) Read(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
-	return read(ctx, raw, false, id, beforeWait)
+	const isFromLog = false
+	return read(ctx, raw, isFromLog, id, beforeWait)
 }
 
 // ReadStored returns the ids of a batch from the log, which show what a slot holds. Compaction may have removed some of its
 // records. The result has no Batch, so there is nothing to release. It calls beforeWait before it waits for the Schema Registry.
 func (table *Table) ReadStored(ctx context.Context, raw []byte, id *records.Identity, beforeWait func()) (Reading, error) {
-	got, err := read(ctx, raw, true, id, beforeWait)
+	const isFromLog = true
+	got, err := read(ctx, raw, isFromLog, id, beforeWait)
 	got.Batch.Release()
 	got.Batch = nil
 	return got, err
@@ -114,7 +116,7 @@ var NoWait = func() context.Context {
 // isFromLog allows a batch from which compaction has removed records.
 func read(ctx context.Context, raw []byte, isFromLog bool, id *records.Identity, beforeWait func()) (Reading, error) {
 	got, err := readOnce(NoWait, raw, isFromLog, id)
-	if !errors.Is(err, context.Canceled) {
+	if !errors.Is(err, context.Canceled) { // Canceled comes from NoWait, and says that a schema is missing
 		return got, err
 	}
 	beforeWait()

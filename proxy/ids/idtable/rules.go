@@ -123,8 +123,8 @@ func (r *Rule) identityDigest() uint64 {
 	return xxhash.Sum64String(fmt.Sprintf("%s%s %s", r.Name().Kind, r.Name().Rest, r.Deliveries))
 }
 
-// DependsOnPolicy reports whether the rule needs a topic's cleanup.policy to decide if a repeat is stored again. It does unless
-// the user has decided that, with precaution= or compacted=enforce.
+// DependsOnPolicy reports whether the rule needs a topic's cleanup.policy to decide if a repeat is stored again. With an unknown
+// policy, skipping one may then leave a wrong last value. It is false if the user has set precaution= or compacted=enforce.
 func (r *Rule) DependsOnPolicy() bool { return r.Precaution == "" && !r.OnCompacted }
 
 // Enforced reports whether the rule skips repeats, and does not only count them. r may be nil, for a topic without a rule.
@@ -175,7 +175,7 @@ func sum(all []Rule, window time.Duration) uint32 {
 	return crc32.ChecksumIEEE(fmt.Append(nil, texts, window))
 }
 
-// Observes reports whether one of the rules only observes.
+// Observes reports whether one of the rules only observes. Only then must forwarded requests be searched for repeats.
 func (r *Rules) Observes() bool { return r.observes }
 
 // Of returns the first rule that names a topic, or nil.
@@ -252,6 +252,6 @@ func (c *Config) checkDurable(all []Rule) error {
 // Rules returns the current rules.
 func (table *Table) Rules() *Rules { return table.rules.Load() }
 
-// RulesChanged reports whether the rules were ever replaced in this process. Only then can a retry meet another rule than its
-// first attempt did here.
+// RulesChanged reports whether the rules were ever replaced in this process. Only then must a retry be checked for an earlier
+// rule, which it keeps if its first attempt had it.
 func (table *Table) RulesChanged() bool { return table.rulesChanged.Load() }

@@ -77,8 +77,8 @@ func (m *memoryStore) saveUnchecked(topicID kafkaid.TopicID) {
 	m.uncheckedAt.Put(topicID, time.Now().UnixMilli())
 }
 
-// checkedSince returns since when the memory has the id of every write to a batch's topic. A write without a check moves that
-// time on, and so does a forgotten id. It returns the present if the rule was removed.
+// checkedSince returns since when the memory has the id of every write to a batch's topic. Repeats of earlier writes may be
+// stored again. A write without a check moves that time on, and so does a forgotten id. It is now if the rule was removed.
 func (m *memoryStore) checkedSince(_ context.Context, b *Batch, _ *watchedTopic) int64 {
 	m.table.mu.Lock()
 	defer m.table.mu.Unlock()
@@ -108,7 +108,7 @@ func (m *memoryStore) count(share *ids.Share) int { return share.Len() }
 // completeSince returns 0, since the memory never loses its ids all at once. Each rule's share knows what it has lost.
 func (m *memoryStore) completeSince(int64) int64 { return 0 }
 
-// wholeSince returns since when a rule has all ids: the latest of its own time and those of its topics.
+// wholeSince returns since when a rule has all ids: the latest of own, the time of its share, and the times of its topics.
 func (m *memoryStore) wholeSince(own int64, topics []int64) int64 {
 	return slices.Max(append(topics, own))
 }
@@ -192,8 +192,8 @@ func (s *sharedStore) wholeSince(own int64, topics []int64) int64 {
 	return slices.Max(topics)
 }
 
-// beforeNewRules notes for each rule that the server has forgotten the ids older than its present window. If the rule now gets a
-// longer window, the status must not say that it has all ids of that.
+// beforeNewRules keeps the status from claiming all ids of a window that has just grown. It notes for each rule that the server
+// has forgotten the ids older than the present window.
 func (s *sharedStore) beforeNewRules(now int64) {
 	for _, share := range s.table.enforced.Shares() {
 		share.AddedSince(max(share.Whole(), now-share.Window))
