@@ -23,9 +23,8 @@ import (
 // A conflict differs in content from its original. A retry counter is a header that
 // counts attempts: a consumer may send a message again on purpose, and change only that header.
 
-// checkSkipped looks for new messages among the skipped records of an acknowledged batch. It offers them to the status page for a
-// comparison. It warns of those that could not be compared, or that have a retry counter. written says of each record whether it
-// was written.
+// checkSkipped warns the user if an acknowledged batch's skipped records may be new messages: those that could not be compared,
+// or that have a retry counter. It also offers them to the status page. written says of each record whether it was written.
 func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	var hasRepeats, hasUncompared bool
 	for r := range batch.Verdict.Repeats() {
@@ -45,10 +44,10 @@ func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 		}
 	}
 	if hasRepeats {
-		rep.offerSample(&batch.Origin, batch.Raw, skipped, false)
+		rep.offerSample(&batch.Origin, batch.Raw, skipped, false) // the repeats that are no conflicts
 	}
 	if hasConflicts := batch.Verdict.Changed > 0; hasConflicts {
-		rep.offerSample(&batch.Origin, batch.Raw, skipped, true)
+		rep.offerSample(&batch.Origin, batch.Raw, skipped, true) // the conflicts
 	}
 	if hasUncompared && !batch.Rule.KeepsConflicts { // otherwise dead letters keep them, as conflicts for the user to decide
 		rep.client.Notice(notices.Notice{Kind: notice.RepeatUncompared, Topic: batch.Topic})
@@ -161,8 +160,9 @@ func candidateHeaders(rec *identity.Record, id *records.Identity) (counter strin
 	return counter, slices.Compact(others)
 }
 
-// counterAdvice returns the advice to add a retry counter to the id, with a list of the repeat's other headers. It returns "" if
-// there are none. The counter alone may not be enough, and the user must learn that now: once it is in the id, the notice ends.
+// counterAdvice returns the advice to add a retry counter to the id, with a list of the repeat's other headers. The counter alone
+// may not be enough, and the user must learn that now: once it is in the id, the notice ends. Without other headers it returns
+// "", so that the notice keeps its usual advice.
 func counterAdvice(others []string) string {
 	const maxNamed = 30
 	if len(others) == 0 {

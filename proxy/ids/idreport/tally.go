@@ -83,9 +83,9 @@ func (rep *Reporter) TopicOf(part *wire.ProducePartition) string {
 
 var countSeed = maphash.MakeSeed()
 
-// noteCountedIn records that n records in a slot are counted, and returns how many of them were not counted before.
-// A broker acknowledges every copy in a slot, so the last slots are remembered. Two Oncegates that write one message at the
-// same time may both count it as stored.
+// noteCountedIn keeps a slot's records from being counted as stored twice, since a broker acknowledges every copy in a slot. Of
+// the slot's n records, it returns how many were not counted before. Only this process's last slots are remembered, so two
+// Oncegates that write one message at the same time may both count it.
 func (rep *Reporter) noteCountedIn(slot ids.Slot, n int) int {
 	slot.From = 0 // only a lower bound for the offset, which does not identify the slot
 	return rep.cfg.Stats.Counted.Add(maphash.Comparable(countSeed, slot), n)
@@ -123,8 +123,8 @@ func (rep *Reporter) CountTurn(batch *idtable.Batch, counted Counted, foundFull 
 		counted = make([]bool, len(batch.Records))
 	}
 	t := tally{rule: batch.Rule, topic: batch.Topic}
-	uncounted := rep.noteCountedIn(batch.Verdict.Claim.Slot, len(inSlot))
-	for _, i := range inSlot[:uncounted] {
+	newlyStored := rep.noteCountedIn(batch.Verdict.Claim.Slot, len(inSlot))
+	for _, i := range inSlot[:newlyStored] { // another batch has counted the rest as stored, so they are repeats here
 		counted[i] = true
 		t.stored(i, batch.WithoutID)
 	}
@@ -139,8 +139,8 @@ func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 	table, v := rep.cfg.IDs, &batch.Verdict
 	t := tally{rule: batch.Rule, topic: batch.Topic}
 	if v.Claim != nil { // the last turn has written some records
-		uncounted := rep.noteCountedIn(v.Claim.Slot, len(v.Write))
-		countedBefore := len(v.Write) - uncounted // another batch has filled the slot with these records
+		newlyStored := rep.noteCountedIn(v.Claim.Slot, len(v.Write))
+		countedBefore := len(v.Write) - newlyStored // another batch has filled the slot with these, so they are repeats here
 		for _, i := range v.Write {
 			hasID := batch.Records[i].ID != (ids.ID{})
 			if countedBefore > 0 && hasID {
@@ -162,11 +162,13 @@ func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 		}
 		t.repeat(r)
 	}
+	// Only for the records that were not sent. CountLastTurn deals with the others.
 	rep.countRepeats(batch, t.LeftOut-written.LeftOut, t.Conflicts-written.Conflicts)
 	rep.addTally(&t)
 }
 
-// CountWithoutIDs counts a stored batch in which no record has an id. offset is −1 if it isn't known.
+// CountWithoutIDs counts a stored batch that has taken no turn, since it has neither ids nor a producer id. A retry at the same
+// offset is not counted again. offset is −1 if it isn't known.
 func (rep *Reporter) CountWithoutIDs(part *wire.ProducePartition, rule *idtable.Rule, offset int64) {
 	topic := rep.TopicOf(part)
 	isNew := rep.noteCountedAt(topic, part, offset)
@@ -213,9 +215,9 @@ func (rep *Reporter) countInOlderSlot(batch *idtable.Batch, records uint64, foun
 	}
 }
 
-// CountLastTurn counts the records of a batch's last turn as duplicates of their client, if they went into an older slot.
-// resent says that the writer has sent them more than once. They are then counted with the writer's parts, and not here.
-// foundFull says that the slot was full before this turn's write.
+// CountLastTurn counts the records of a batch's last turn as duplicates of their client, if they went into an older slot. If the
+// writer has sent them more than once (resent), it counts nothing, since package produce does that (countResent). foundFull says
+// that the slot was full before this turn's write.
 func (rep *Reporter) CountLastTurn(batch *idtable.Batch, resent, foundFull bool) {
 	records := uint64(len(batch.Verdict.Write))
 	isOlderClaim := batch.Verdict.Claim != batch.NewClaim

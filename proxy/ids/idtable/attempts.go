@@ -26,7 +26,7 @@ type Attempt struct {
 	firsts  []ids.ID // the first id of each part
 	began   time.Time
 	claimed chan struct{}   // closed after its first lookup
-	until   time.Time       // how long others wait after that
+	until   time.Time       // when others stop waiting for done; zero until claimed is closed
 	done    <-chan struct{} // closed when the batch has its result
 }
 
@@ -78,8 +78,8 @@ func (b *Batch) firstIDs() (all []ids.ID) {
 	return all
 }
 
-// Await waits until the attempt's batch has claimed its ids, and then until it has its result. The second wait ends at a.until,
-// since that batch's write may hang. Both end with ctx.
+// Await lets another batch wait for the attempt, so that it does not claim the same ids. It waits for the attempt's first lookup,
+// and then for its result. The second wait ends at a.until, since the write may hang. Both end with ctx.
 func (a *Attempt) Await(ctx context.Context) {
 	select {
 	case <-a.claimed:

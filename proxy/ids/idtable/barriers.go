@@ -87,7 +87,7 @@ func unresolvedID(id replay.ShortID) ids.ID {
 func (m *memoryStore) restoreBarriers() {
 	for _, run := range m.table.enforced.Runs() {
 		m.table.enforced.Each(run, func(id ids.ID, at ids.Place) {
-			// id[0] is a made-up id's record key or short id. The kind whose id can be rebuilt from it is the entry's kind.
+			// A made-up id begins with its record key or short id. So build each kind from id[0], and see which one equals id.
 			switch short := replay.ShortID(id[0]); id {
 			case unresolvedID(short):
 				m.table.replays.NoteUnresolved(short)
@@ -153,7 +153,7 @@ func (m *memoryStore) saveBarriers(b *Batch, changes []replay.Change) {
 		}
 	}
 	m.registerTopic(b.TopicID, b)
-	for i := 0; i < len(all) && changes[0].Closes; i++ {
+	for i := 0; i < len(all) && changes[0].Closes; i++ { // openings go only to the journal
 		table.enforced.Add(b.TopicID, all[i].ID, all[i].Place)
 	}
 	if table.journal != nil {
@@ -162,7 +162,7 @@ func (m *memoryStore) saveBarriers(b *Batch, changes []replay.Change) {
 }
 
 // saveUnresolved saves in the journal that some ids are unresolved. Otherwise the next process would take their records for new
-// values, and skip the repeats that must follow them. The lock is held.
+// values, and skip the repeats that must follow them. Without a journal, it does nothing. The lock is held.
 func (m *memoryStore) saveUnresolved(b *Batch, unresolved []replay.ShortID) {
 	if m.table.journal == nil {
 		return
@@ -182,7 +182,7 @@ func (s *sharedStore) saveUnresolved(*Batch, []replay.ShortID) {}
 // readBarriers fills Batch.sharedBarriers for the record keys that have repeats, in one round trip. Another Oncegate may have
 // stored "delete k", and a repeat of "set k" must then be replayed here. If the store fails, it returns the error, unless the
 // user (Config.Forward) or acks=0 demands that the batches are written anyway.
-func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch, wait BeginWait) error {
+func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch, beginWait BeginWait) error {
 	var queries []redisstore.BarrierQuery
 	var askers []*Batch
 	ask := func(b *Batch, recordKey uint64) {
@@ -205,7 +205,7 @@ func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch, wait Begin
 	if len(queries) == 0 {
 		return nil
 	}
-	defer wait()()
+	defer beginWait()() // the wait begins now, and ends on return
 	err := s.server.ReadBarriers(ctx, queries)
 	for i, b := range askers {
 		prefersError := !s.table.Forward && !b.Acks0 // with acks=0, an error would lose the batch
