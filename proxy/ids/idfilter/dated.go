@@ -49,10 +49,10 @@ type compression struct {
 	askedAt time.Time
 }
 
-// topicCompression returns the topic's compression.type, which it caches for a minute. A dated batch must use that codec, since a
-// broker that compresses a batch anew drops the date. It returns "" if the broker does not tell, or the request can't have it.
+// topicCompression returns the codec that a dated batch must use: the topic's compression.type, cached for a minute. A broker
+// that compresses a batch anew drops the date. It returns "" if the broker does not tell, or Produce is too old for zstd.
 func (j *job) topicCompression() string {
-	const withZstd = 7 // the first version of Produce that may have it
+	const withZstd = 7 // the first version of Produce that allows zstd
 	entry, _ := j.cfg.compressions.Load(j.batch.Topic)
 	known, _ := entry.(compression)
 	if time.Since(known.askedAt) > time.Minute {

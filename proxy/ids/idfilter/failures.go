@@ -18,7 +18,7 @@ import (
 // it. So those go back to the writer without a result, and come again in a later job. To "halve" a job is to give all its parts
 // back, and let the next job take only half of them.
 
-// refuse gives one part the error a as its result. IsOwnError marks an error that comes from Oncegate, not from the broker.
+// refuse gives one part the error a as its result. Unless isRefused says that a is the broker's, it counts as Oncegate's own.
 func (j *job) refuse(part *writer.Part, a wire.PartitionResponse) {
 	part.Result = writer.Result{Outcome: core.NotStored, Response: a, IsOwnError: !j.isRefused}
 }
@@ -46,18 +46,17 @@ func (j *job) blame(refusalOf func(share) *wire.PartitionResponse) (isAny bool) 
 	return isAny
 }
 
-// refuseRecords passes a broker's refusal of the records, or of their topic, to the parts that have caused it. The others go back
-// to the writer. If the response does not show which part is bad, the job is halved.
+// refuseRecords passes a broker's refusal to the parts that have caused it, and gives the others back to the writer. If the topic
+// is the cause, or smaller batches would fail too, all parts get it. If it does not show which part is bad, the job is halved.
 func (j *job) refuseRecords(a wire.PartitionResponse) {
 	j.isRefused = true
-	a = a.Renumbered(j.batch.Verdict.Write) // the broker has seen only the written records
-	if j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index {
+	a = a.Renumbered(j.batch.Verdict.Write)                   // the broker has seen only the written records
+	if j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index { // the response is about another partition's log
 		a.LogStartOffset = step.UnknownOffset
 	}
 	if j.blameCodec(a) {
 		return
 	}
-	// Lasts says that smaller batches would get the same error.
 	isAboutAll := len(j.w.Parts) == 1 || j.latestWrite.Lasts || produceerr.OfCode(a.ErrorCode).Cause == produceerr.Topic
 	if isAboutAll {
 		for _, part := range j.w.Parts {
@@ -79,7 +78,7 @@ func (j *job) refuseRecords(a wire.PartitionResponse) {
 }
 
 // blameCodec refuses the parts with the batch's compression codec, if the broker does not take it, and reports whether it did.
-// The others may pass without them. A joined batch has the codec of its first compressed part.
+// A joined batch has the codec of its first compressed part. The parts with another codec go back, and may pass in a later job.
 func (j *job) blameCodec(a wire.PartitionResponse) bool {
 	first := slices.IndexFunc(j.w.Parts, func(part *writer.Part) bool { return part.Codec() != 0 })
 	if first < 0 || !produceerr.RefusesCodec(a.ErrorCode) {
@@ -93,8 +92,9 @@ func (j *job) blameCodec(a wire.PartitionResponse) bool {
 	})
 }
 
-// refuseFinally fails the job's parts with a broker's error that clients don't retry, and that blames neither the records nor the
-// topic. The partition's later parts need not fail with them, since no retry will come that they could overtake.
+// refuseFinally passes on a broker's error that clients don't retry, and that blames neither the records nor the topic. No retry
+// can be overtaken, so the partition's later parts go on. If the batch is surely not stored, refuseRecords takes over, and may
+// halve the job: a smaller batch may pass. Otherwise all the job's parts get the error.
 func (j *job) refuseFinally(a wire.PartitionResponse) {
 	if j.latestWrite.Outcome == core.NotStored {
 		j.refuseRecords(a)
@@ -112,14 +112,14 @@ func (j *job) refuseFinally(a wire.PartitionResponse) {
 // refused, go back to the writer, or are written unchecked (acks=0). Otherwise it returns an error for all waiting parts of the
 // partition. The client then sends them all again, so none overtakes the failed ones.
 func (j *job) handleFailure(err error) *wire.PartitionResponse {
-	if err == nil || err == errNewTopic { // the next job reads the ids again
+	if err == nil || err == errNewTopic { // after errNewTopic, the parts go back, and the next job reads their ids again
 		return nil
 	}
 	a := j.responseFor(err)
 	m := produceerr.OfCode(a.ErrorCode)
 	switch {
 	case j.ctx.Err() != nil: // the writer has failed, or the connection has ended
-	case err == errWriteFailed && (m.Cause == produceerr.Records || m.Cause == produceerr.Topic): // the broker has refused the write
+	case err == errWriteFailed && (m.Cause == produceerr.Records || m.Cause == produceerr.Topic): // the broker's refusal
 		j.refuseRecords(a)
 		return nil
 	case m.Cause == produceerr.Records && len(j.w.Parts) > 1: // Oncegate's own refusal, which names no part

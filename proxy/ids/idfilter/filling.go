@@ -10,7 +10,7 @@ import (
 
 // This file makes a job wait before its lookup, while Oncegate reads the topic's ids from Kafka into the store. Until then, a
 // repeat could be stored again. If the ids were never known, the job waits Briefly and goes on, since some clients have few
-// retries. If they were lost (ForLost), or the job has already waited through an outage, it fails after UPSTREAM_GIVE_UP instead.
+// retries. If the store has lost them (ForLost), or the job has waited through an outage, it fails after UPSTREAM_GIVE_UP.
 
 // mayWait reports whether the job has time left for a brief wait. All its waits share one limit, since the store may lose its ids
 // again and again. The limit is shorter with acks=0: such a client drops messages if Oncegate is slow to read them.
@@ -26,7 +26,8 @@ func (j *job) mayWait() bool {
 // should not with acks=0, where an error loses the batch, or if the operator has set IDEMPOTENCY_STORE_DOWN=forward.
 func (j *job) prefersError() bool { return !j.usesAcks0() && !j.cfg.IDs.Forward }
 
-// mustWaitFor reports whether the job obeys a call to wait: Briefly while it has time left, ForLost if it may fail in the end.
+// mustWaitFor reports whether the job must put off its lookup while the topic's ids are read. It waits Briefly only while it has
+// time left. It waits for ids that the store has lost (ForLost) only if it prefers an error, since that wait may end in one.
 func (j *job) mustWaitFor(wait refill.Wait) bool {
 	return wait.Briefly && j.mayWait() || wait.ForLost && j.prefersError()
 }
@@ -51,7 +52,7 @@ func (j *job) awaitIDs() error {
 		}
 		if wait.ForLost && !isStalled {
 			isStalled = true
-			defer j.w.Stall()() // read no more requests during this long wait, or they would use up the memory
+			defer j.w.Stall()() // from now until awaitIDs returns, read no more requests, or they would use up the memory
 		}
 		j.beginWait()
 		if !j.sleep(pause) {
@@ -80,7 +81,7 @@ func (j *job) dropStaleLookup() {
 	wait, mayHaveLostIDs := j.cfg.IDs.WaitAfterLookup(j.batch)
 	if j.mustWaitFor(wait) || mayHaveLostIDs && (j.mayWait() || j.prefersError()) {
 		j.beginWait()
-		defer j.client.BeginStoreWait()()
+		defer j.client.BeginStoreWait()() // the time of Undo counts as the store's, not Kafka's
 		j.cfg.IDs.Lookups.Undo(j.client.Ctx, j.batch)
 	}
 }

@@ -101,8 +101,9 @@ func (s *Step) HasRule(part *wire.ProducePartition) bool {
 	return s.cfg.IDs != nil && s.rules.chooseRule(part, s.rules.topicRule(part.Topic, part.TopicID)).rule != nil
 }
 
-// ChooseRules finds the enforced rule for each batch of a request, keeps it for ReadIDs, and sets the batch's HasRule. It refuses
-// a batch whose topic name it can't learn, since that topic may have a rule. It fails only if the connection has ended.
+// ChooseRules finds the enforced rule for each batch of a request, keeps it for ReadIDs, and sets the batch's HasRule. A batch in
+// a transaction gets no rule, but a notice. One whose topic name can't be learnt is refused, since that topic may have a rule.
+// ChooseRules fails only if the connection has ended.
 func (s *Step) ChooseRules(p *step.Request) error {
 	if s.cfg.IDs == nil {
 		return nil
@@ -155,13 +156,13 @@ func (s *Step) ReadIDs(p *step.Request) error {
 		}
 		batch, err := s.admit(p, i, rule)
 		isRuleSkipped := batch == nil && err == nil && state.Disposition == step.Untracked
-		if isRuleSkipped && s.chosen[i].producerWasStamped { // it still needs a slot: the broker lacks its sequence numbers
+		if isRuleSkipped && s.chosen[i].producerWasStamped { // the broker lacks this producer's sequence numbers, so use a slot
 			batch, err = s.admit(p, i, idtable.WithoutIDs)
 		}
 		switch {
 		case s.client.Ctx.Err() != nil:
 			return s.client.Ctx.Err()
-		case errors.Is(err, ask.Forbidden): // record no sequence numbers, since it could name another client's producer id
+		case errors.Is(err, ask.Forbidden): // record no sequence numbers: the batch may have another client's producer id
 			state.RespondLocally(step.Failure(wire.TopicAuthorizationFailed))
 		case err != nil:
 			s.refuse(p, i, s.refusalCode(s.codeFor(err, s.report.TopicOf(part)), isIdempotent(part)))

@@ -15,7 +15,8 @@ import (
 // This file finds out where a partition's log ends. Each slot keeps that offset from before its write. If the outcome of the
 // write is unknown, the search for the slot begins there, and need not read the whole log.
 
-// logEnd returns a lower bound for the offset of the partition's next batch. It asks the leader only if none is cached.
+// logEnd returns the offset from which a search for the job's slot would read: the partition's next batch lies there or later. It
+// asks the leader only if none is cached.
 func (j *job) logEnd() (from int64, err error) {
 	at := j.partition()
 	from, known := j.cfg.IDs.LogEnd(at)

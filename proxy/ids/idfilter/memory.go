@@ -19,7 +19,8 @@ const (
 )
 
 // Memory returns how many bytes of the memory budget the current request needs for its ids, and for the jobs of its batches. The
-// request's size does not show that: a few compressed kilobytes can hold many thousand records.
+// request's size does not show that: a few compressed kilobytes can hold many thousand records. Only ofIDs can make a request too
+// large. If ofJobs exceeds the budget, the request just goes alone.
 func (s *Step) Memory() (ofIDs, ofJobs int64) {
 	if s.cfg.IDs == nil {
 		return 0, 0

@@ -9,7 +9,7 @@ import (
 // means that it counts repeats and skips none. Or their rule has found no id in them.
 
 // Observe counts the repeats in a forwarded request p, for the rules that only observe. r is the broker's response: only the
-// batches that it shows as stored count. p is parsed into sent, unless sent has it already.
+// batches that it shows as stored count. sent holds the parsed p; Observe fills it if no earlier step has.
 func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse, sent *step.View) {
 	table := s.cfg.IDs
 	if table == nil || p.Version < wire.MinProduce || !table.Rules().Observes() {

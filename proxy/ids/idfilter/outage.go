@@ -14,7 +14,7 @@ import (
 // Package hold decides how long the job waits.
 
 // outlastOutage waits for the shared store, if a turn has failed because the store is down. If the store is back in time, it
-// returns nil, and the job may take another turn. In all other cases, it returns the turn's error unchanged.
+// returns nil, and the job may take another turn. Otherwise it returns failure unchanged, which is nil after a good turn.
 func (j *job) outlastOutage(failure error) error {
 	if !errors.Is(failure, idtable.ErrStoreDown) {
 		return failure
@@ -26,7 +26,7 @@ func (j *job) outlastOutage(failure error) error {
 	}
 	// With acks=0 or IDEMPOTENCY_STORE_DOWN=forward, the user has chosen not to wait. A full memory may stay so for hours.
 	if isFull || j.usesAcks0() || j.cfg.IDs.Forward || !j.awaitReturn() {
-		j.wasRefused.Store(true)
+		j.wasRefused.Store(true) // batches without ids must not overtake this one (mustRefuseBehind)
 		return failure
 	}
 	// The store may have lost its claims, and other Oncegates may have stored the ids meanwhile. So they are looked up again.
@@ -47,8 +47,8 @@ func (j *job) outlastOutage(failure error) error {
 func (j *job) awaitReturn() bool {
 	j.noteWaitForKafka()
 	j.w.LeaveRound()
-	defer j.client.BeginStoreWait()()
-	defer j.w.Stall()()
+	defer j.client.BeginStoreWait()() // from now until the return, the time counts as the store's, not Kafka's
+	defer j.w.Stall()()               // and no requests are read
 	for pause := firstPoll; ; pause = min(2*pause, longestPoll) {
 		switch hold.AfterFailure(j.held(), j.cfg.IDs.Lookups.Outage()) {
 		case hold.TryAgain:
@@ -63,9 +63,9 @@ func (j *job) awaitReturn() bool {
 	}
 }
 
-// keepBacklogBehind keeps a client's order when a job fails after a long wait. More requests have queued up meanwhile. If the
-// store came back now, they would be stored ahead of the job's retry. So the partition's later batches get the same error (Seal),
-// and the connection ends. An idempotent client keeps its connection, since its sequence numbers keep the order.
+// keepBacklogBehind keeps a client's later requests from overtaking a job that fails after a long wait. If the store came back
+// now, they would be stored before the job's retry. So the partition's later batches get the same error (Seal), and the
+// connection ends. It does nothing if no request has followed, or if the client is idempotent: sequence numbers keep its order.
 func (j *job) keepBacklogBehind() {
 	if hold.EndsConnection(j.held(), j.cfg.IDs.Lookups.Outage()) && j.w.Seal() {
 		j.client.Conn.StopReading()
