@@ -10,7 +10,7 @@ import (
 )
 
 // This file keeps track of the slots that jobs reserve. A job reserves one before each lookup, since a shared store claims the
-// new ids with that lookup. That job is the slot's "owner".
+// new ids with that lookup. That job is the slot's "owner". To reserve is to get a stamp; a claim then ties ids to it.
 
 // reservations are the slots that a job has reserved.
 type reservations struct {
@@ -85,8 +85,8 @@ func (j *job) releaseSlots() {
 	}
 }
 
-// olderOwner returns the older job of this connection that is about to fill the verdict's slot, or nil. There is one if the
-// client has sent an id to two partitions. Only the newer job waits, so nobody waits in a circle.
+// olderOwner returns the older job of this connection that is about to fill the verdict's slot, or nil. This job then waits
+// for it. That happens if the client has sent an id to two partitions. Only the newer job waits, so nobody waits in a circle.
 func (t *jobTurn) olderOwner() *job {
 	slot := t.batch.Verdict.Claim.Slot
 	if slot == t.batch.NewSlot {
@@ -98,8 +98,8 @@ func (t *jobTurn) olderOwner() *job {
 	return nil
 }
 
-// awaitOwner waits for the older job of this connection that is about to fill the verdict's slot. If that job has filled it, its
-// ids are recorded as stored, which saves this job a write and a read. Afterwards the batch needs a new verdict.
+// awaitOwner waits for the older job of this connection that is about to fill the verdict's slot. If that job has filled it, the
+// slot's ids count as stored, which saves this job a write and a read. Afterwards the batch needs a new verdict.
 func (t *jobTurn) awaitOwner() error {
 	batch := t.batch
 	if owner := t.olderOwner(); owner != nil { // it may have ended since the core has asked
@@ -113,6 +113,7 @@ func (t *jobTurn) awaitOwner() error {
 			t.cfg.IDs.SettleByRecords(batch, owner.batch.Written(), filled.offset)
 		}
 	}
-	t.cfg.IDs.Lookups.NextTurn(batch, false)
+	const isLookupStale = false
+	t.cfg.IDs.Lookups.NextTurn(batch, isLookupStale)
 	return nil
 }

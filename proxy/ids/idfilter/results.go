@@ -63,11 +63,11 @@ func (j *job) shares() iter.Seq2[int, share] {
 	}
 }
 
-// prepareReceipts notes where each part's records will lie in the slot, before the write that completes the job. If the client
-// misses the response, that note becomes a receipt. Only a receipt can recognise the retry of a value without an id.
+// prepareReceipts lets Oncegate recognise the retry of a value without an id, which only a receipt can. Before the job's last
+// write, it notes where each part's records will lie in the slot. If the client misses the response, the note becomes a receipt.
 //
-// If the batch writes such a value, all its parts get the note. Otherwise the retry of a part with a tombstone would be stored
-// again, and the values after it, too.
+// It does nothing unless the batch writes such a value. But then each part that writes any record gets the note. Without one, the
+// retry of a part with a tombstone would be stored again, and the values after it, too.
 func (t *jobTurn) prepareReceipts() {
 	batch, slot := t.batch, t.batch.Verdict.Claim.Slot
 	hasProducerID := batch.Producer.ID >= 0 // then its sequence numbers show a retry; a client with acks=0 never retries
@@ -102,9 +102,8 @@ func (j *job) withdrawReceipts() {
 	j.inSlot = nil
 }
 
-// acknowledge gives each part its success, and counts the written and the skipped records. A part that has only repeats gets the
-// offset of its originals. A part with a conflict gets no offset, since another message lies there. All records must be stored or
-// skipped.
+// acknowledge gives each part its success, once all records are stored or skipped, and counts both sorts. A part that has only
+// repeats gets the offset of its originals. A part with a conflict gets no offset, since its original is another message.
 func (t *jobTurn) acknowledge() {
 	table, batch := t.cfg.IDs, t.batch
 	table.Finish(batch)

@@ -52,7 +52,7 @@ func filterJobs(jobs []*job, is func(*job) bool) []*job {
 }
 
 // openTurn gives the job a turn, unless it has got one with its round. It waits until the job may look its ids up, and does that
-// alone. A lookup is dropped if the store may have lacked ids, and openTurn then tries again.
+// alone. It tries again if the store may have lacked some of the topic's ids when it answered, since repeats would count as new.
 func (j *job) openTurn() error {
 	for j.turn == nil {
 		if j.needsLookup() {
@@ -70,7 +70,8 @@ func (j *job) openTurn() error {
 // openTurns looks up the ids of some jobs in one call, begins each job's turn, and verifies the topics where needed. No job may
 // have a turn already, or a reason to wait before its lookup.
 //
-// A job stays without a turn if the store may have lacked ids, or if it would hold up the others. It then tries again alone.
+// A job stays without a turn if lookUp has undone its lookup, since the store may have lacked ids (dropStaleLookup). So does one
+// that would hold up the others. Both try again alone, in openTurn.
 func (s *Step) openTurns(jobs []*job) (failure error) {
 	if err := s.lookUp(filterJobs(jobs, (*job).needsLookup)); err != nil {
 		return err
@@ -80,7 +81,7 @@ func (s *Step) openTurns(jobs []*job) (failure error) {
 	}
 	var broker *ask.Broker // the jobs share it, so that it asks only once for each topic
 	for _, j := range jobs {
-		if j.needsLookup() { // its lookup was dropped
+		if j.needsLookup() { // lookUp has undone its lookup
 			continue
 		}
 		if j.needsReplays() && j.mustCompareForReplays() {
@@ -110,8 +111,9 @@ func (j *job) needsLookup() bool { return !j.batch.LookedUp }
 // lookup. It is done only once, since later turns would find the batch's own records stored.
 func (j *job) needsReplays() bool { return j.batch.LookedUp && !j.hasChosenReplays }
 
-// beginTurn sets j.turn for a job whose ids are looked up. Usually none of them is stored, and the turn gets its verdict at once.
-// A stored id may belong to a topic that was deleted since, so then the verdict waits until the topic is verified.
+// beginTurn sets j.turn for a job whose ids are looked up. The job's first turn also chooses the replays. Usually no id is
+// stored, and the turn gets its verdict at once. A stored id may belong to a topic that was deleted since, so then the verdict
+// waits until the topic is verified.
 //
 // The exception is a comeback: a client has timed out, Oncegate has stored its records all the same, and now the retry comes. It
 // gets its verdict at once if it can, since a further round trip could make the client time out again.
@@ -157,5 +159,6 @@ func (j *job) verify(broker *ask.Broker) error {
 	return errNewTopic
 }
 
-// broker returns the way for a job to ask its partition's leader. j.ask may send only in the goroutine that reads the requests.
+// broker returns a Broker that asks the partition's leader through the writer. A job can't send through j.ask itself: only the
+// goroutine that reads the client's requests may.
 func (j *job) broker() *ask.Broker { return j.ask.Via(j.ctx, j.w.Ask) }

@@ -71,9 +71,10 @@ func indexByID(all []ids.Record, indexes []int) map[ids.ID]int {
 	return byID
 }
 
-// excuseRepeats saves true repeats from being rejected as conflicts, and reports whether it found any. It compares each refused
-// record with its original by meaning. One that differs only in its bytes takes the original's digest, so the next verdict sees
-// no difference. If it is stored after all, that digest only costs its own repeats a second look.
+// excuseRepeats saves true repeats from being rejected as conflicts. If it finds any, the batch needs a new verdict. It compares
+// each record of the refusal with its original by meaning. One that differs only in its bytes takes the original's digest, so the
+// next verdict sees no difference. If that record is stored after all, its id keeps this borrowed digest. That does no harm: when
+// the same bytes come again, they only need a second look.
 func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 	batch := j.batch
 	var pairs []originals.Pair
@@ -89,7 +90,8 @@ func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 		return false, err
 	}
 	for _, p := range pairs {
-		meansTheSame := !p.Likeness.Conflicts(true) // false if the original could not be read
+		const digestDiffers = true // so a record stays a conflict if its original could not be read
+		meansTheSame := !p.Likeness.Conflicts(digestDiffers)
 		if r := &batch.Records[p.Index]; meansTheSame && r.Differs(p.Original) {
 			r.TakeDigestOf(p.Original)
 			isAny = true
@@ -98,9 +100,9 @@ func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 	return isAny, nil
 }
 
-// lookAtSlot compares the verdict's records by meaning with what their acknowledged slot holds from an offset on. It reports
-// whether the slot has another message for one of them. A rival has then been first, and this batch's record is a conflict,
-// although its digest may be equal.
+// lookAtSlot reports whether a rival has filled the slot first, with another message for one of the verdict's ids. This batch's
+// record is then a conflict, even with an equal digest, and must not count as stored. The broker has acknowledged the slot at
+// offset. Only the records with a long sum are compared with what lies there, by meaning.
 func (t *jobTurn) lookAtSlot(offset int64) (hasOtherMessage bool, err error) {
 	batch, v := t.batch, &t.batch.Verdict
 	var pairs []originals.Pair

@@ -48,8 +48,8 @@ func (j *job) taskFor(to *writer.Job, goal resolver.Goal) resolve.Job {
 }
 
 // settleByLog settles the verdict's slot by what the resolver has read from the log. The ids that lie there become stored, and
-// their records are skipped from now on. The others become free, so that the next turn writes them. If the resolver has found out
-// nothing, settleByLog returns its error.
+// their records are skipped from now on. The others become free, so that the next turn writes them. But if compaction may have
+// removed a record, its id can become unresolved. If the resolver has found out nothing, settleByLog returns res.Err.
 func (t *jobTurn) settleByLog(res *resolve.Result) error {
 	table, batch := t.cfg.IDs, t.batch
 	slot := batch.Verdict.Claim.Slot

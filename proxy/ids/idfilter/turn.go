@@ -54,6 +54,7 @@ type jobTurn struct {
 }
 
 // run carries out the core's steps, until one of them ends the turn or fails. isJobOver is false if another turn must follow.
+// If a conflict's dead letter can't be kept, run rejects the conflict, which ends the job.
 func (t *jobTurn) run() (isJobOver bool, err error) {
 	for err == nil {
 		switch step := t.core.Next(); step.Kind {
@@ -176,23 +177,27 @@ func (t *jobTurn) noteOwnRecords() {
 }
 
 // OwnsSlot reports whether the batch has claimed the verdict's slot itself, at its last lookup. Otherwise it is a rival there.
+// Under a rule with dead letters, a rival must tell the store before it writes, and its records may need letters.
 func (t *jobTurn) OwnsSlot() bool { return t.cfg.IDs.Rivals.OwnsSlot(t.batch) }
 
 // Rivalry returns what this process knows of other writes into the verdict's slot. The core uses it to decide whether the slot
 // must be read back.
 func (t *jobTurn) Rivalry() ids.Rivalry { return t.cfg.IDs.Rivals.Known(t.batch) }
 
-// Stored reports for each record of the batch whether its id is known to be stored by now. It may return nil for none.
+// Stored reports for each record of the batch whether its id is known to be stored by now, or nil for none. The next turn sees
+// written records as repeats, and the core uses this to spare them a dead letter.
 func (t *jobTurn) Stored() []bool { return t.cfg.IDs.StoredRecords(t.batch) }
 
-// MayHaveLost reports whether Kafka may have lost messages whose ids are still known. A repeat may then need a letter.
+// MayHaveLost reports whether Kafka may have lost messages whose ids the store still has. A skipped repeat may then be the only
+// copy of its message, so it can need a dead letter.
 func (t *jobTurn) MayHaveLost() bool { return t.cfg.IDs.MayHaveLost(t.batch) }
 
 // HasOlderOwner reports whether an older job of this connection is about to fill the verdict's slot. This job then waits for it,
 // which saves a write and a read.
 func (t *jobTurn) HasOlderOwner() bool { return t.olderOwner() != nil }
 
-// HasReserved reports whether this job has reserved the verdict's slot, in any turn. Otherwise another job has.
+// HasReserved reports whether this job has reserved the verdict's slot, in any turn; OwnsSlot asks only about the last lookup.
+// Only then may the job be split, and only then do later turns count the slot's records as written by it, not as skipped.
 func (t *jobTurn) HasReserved() bool {
 	c := t.batch.Verdict.Claim
 	return c == t.batch.NewClaim || slices.Contains(t.slots.all, c.Slot)

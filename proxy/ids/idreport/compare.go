@@ -27,7 +27,7 @@ type comparedSoFar struct {
 }
 
 // NoticeUnseenParts gives a notice if compare= names a part that none of a topic's records has had so far. It collects what the
-// batches have had, so it must be called for each. got is what was read from the batch with id.
+// batches have had, so it must be called for each. id says how a batch was read, and got is the result.
 func (rep *Reporter) NoticeUnseenParts(id *records.Identity, got *records.Identified) {
 	comparesWholeContent := id.Compare == "" || id.Compare == identity.Content
 	hasIDs := got.Declared != 0

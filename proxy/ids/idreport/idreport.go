@@ -85,8 +85,8 @@ func (rep *Reporter) CountNotStamped(part *wire.ProducePartition) {
 	rep.cfg.Stats.WithoutID.Add(uint64(max(0, part.Batch.RecordCount)))
 }
 
-// conflictAdvice returns what the user can do about the conflicts of a rule. The advice covers a true repeat with a new time as
-// well as another message. Oncegate keeps only a digest of the original, so it can't tell the two apart.
+// conflictAdvice returns what the user can do about the conflicts of a rule. A conflict may be another message, or a true repeat
+// with a new time. The original's digest can't tell the two apart, so the advice covers both.
 //
 // Each result is a constant, so that a batch with conflicts causes no allocation.
 func conflictAdvice(rule *idtable.Rule) string {
