@@ -45,7 +45,7 @@ type Lookups interface {
 	Reconsider(b *Batch)
 	// Undo drops a batch's lookup. The ids that it has claimed for its NewSlot are free, unless somebody has begun to write them.
 	Undo(ctx context.Context, b *Batch)
-	// Outage returns the store's last outage.
+	// Outage returns the store's last outage. Package hold decides by it whether a batch keeps waiting or fails.
 	Outage() hold.Outage
 }
 
@@ -76,9 +76,10 @@ type Slots interface {
 type Rivals interface {
 	// OwnsSlot reports whether the batch has claimed the slot itself. Otherwise it is a rival.
 	OwnsSlot(b *Batch) bool
-	// Add records that the batch is a rival, before it writes. The slot's owner learns that from Ask.
+	// Add records that the batch is a rival, before it writes. The batch that has claimed the slot learns that from Ask.
 	Add(b *Batch)
-	// Known returns how the slot's writes differ from each other, as far as this process knows. It does not wait.
+	// Known returns how the slot's writes differ from each other, as far as this process knows. dedup/turn decides by that
+	// whether the slot must be read back. It does not wait.
 	Known(b *Batch) ids.Rivalry
 	// Ask returns a function that reports whether the slot may hold a rival's record for an id. owner has claimed the slot, and
 	// has written into it. Ask may take a round trip.
@@ -134,7 +135,7 @@ type status interface {
 	// stats returns the store's figures. filled has the states of the topics whose ids are read from Kafka into the store.
 	// isListed is false until these topics are known.
 	stats(filled []filling.State, isListed bool) Stats
-	// saveUnchecked records that records are written to a topic without a check of their ids.
+	// saveUnchecked notes that a topic gets records without a check of their ids. The store then no longer has all its ids.
 	saveUnchecked(topicID kafkaid.TopicID)
 	// checkedSince returns since when all writes to a batch's topic were checked.
 	checkedSince(ctx context.Context, b *Batch, t *watchedTopic) int64
@@ -143,22 +144,22 @@ type status interface {
 
 	// count returns how many ids an enforced rule has, or −1 if the store does not tell.
 	count(share *ids.Share) int
-	// completeSince returns since when the store itself has lost no id.
+	// completeSince returns since when the store itself has lost no id. No rule can have all its ids from before that.
 	completeSince(now int64) int64
-	// wholeSince returns since when the store has all ids of a rule. own is that time as this process knows it, and topics has
-	// it for each of the rule's topics.
+	// wholeSince returns since when the store has all ids of a rule. own is what this process knows of that time for the whole
+	// rule, and topics has one such time for each of the rule's topics.
 	wholeSince(own int64, topics []int64) int64
 	// beforeNewRules notes which ids the old rules' windows have ended, since a longer window does not bring them back.
 	beforeNewRules(now int64)
 }
 
-// refills lets package filling read ids from their topics into the store.
+// refills lets package filling read ids from their topics into the store. Here, "fill" is about the store, not about a slot.
 type refills interface {
 	// fillingConfig returns the filler's settings, without the rules.
 	fillingConfig() filling.Config
 	// isFilled reports whether this store wants a topic's ids read from Kafka, as far as the topic's rule tells.
 	isFilled(t *filling.Topic) bool
-	// takesLastValues reports whether it also wants those of a topic on which only the last value of a record key counts.
+	// takesLastValues reports whether the store also wants the ids of a topic on which only a record key's last value counts.
 	takesLastValues() bool
 	// followClock has topics read again whose ids were forgotten while the clock was ahead. Each sweep calls it, under the lock.
 	followClock(now int64)

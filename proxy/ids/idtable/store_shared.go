@@ -46,17 +46,18 @@ func (s *sharedStore) shutDown() { s.server.Close() }
 // request does both, so that two Oncegates can't both take an id for new.
 //
 // It fails if the server is down, unless the user has chosen Config.Forward. Then the records that are not known to be stored
-// lose their ids, so that they are written without a check. unchecked is their number.
-func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, wait BeginWait) (unchecked int, err error) {
-	defer wait()()
+// have their ids removed, so that they are written without a check. unchecked is their number.
+func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, beginWait BeginWait) (unchecked int, err error) {
+	endWait := beginWait() // so that Kafka is not blamed for this time
+	defer endWait()
 	now := time.Now().UnixMilli()
 	claims := make([]*redisstore.Batch, len(all))
 	for i, b := range all {
-		s.table.openEarly(b) // the barriers of its tombstones
+		s.table.openEarly(b) // the barriers of its tombstones reach the server during the lookup
 		claims[i] = &redisstore.Batch{Records: b.recordsToClaim(), Slot: b.NewSlot, At: now, Window: s.table.WindowOf(b.Rule)}
-		claims[i].NeedsAnswer = !s.table.Forward
-		claims[i].IsFilled = s.table.Rebuild
-		claims[i].LeavesSummary = b.LacksRead
+		claims[i].NeedsAnswer = !s.table.Forward // nothing is written after a failed claim, so it is withdrawn
+		claims[i].IsFilled = s.table.Rebuild     // ids that the server loses are read from Kafka, so a loss must show at once
+		claims[i].LeavesSummary = b.LacksRead    // a retry can't read the slot, so it needs Slots.WritesAllClaimed
 	}
 	err = s.server.Claim(ctx, claims)
 	isDown := err != nil
@@ -90,27 +91,28 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, wait BeginWait) 
 	return unchecked, nil
 }
 
-// identify marks a batch's ids as meant for a shared store. That matters where ids come from sequence numbers. No Oncegate knows
-// all ids of a slot, so equal records are then recognised only in a retry of the same batch.
+// identify marks a batch's ids as meant for a shared store. That matters where ids come from sequence numbers: such a record is
+// then recognised only in a retry of the same batch, since no Oncegate knows all ids of a slot.
 func (s *sharedStore) identify(id *records.Identity) { id.Shared = true }
 
 // beginTurn notes which records have no id, before the verdict may make up ids for them. NextTurn can then remove these synthetic
 // ids, which must never reach a lookup.
 func (s *sharedStore) beginTurn(b *Batch) { b.withoutDigest.note(b) }
 
-// NextTurn prepares a batch for a further turn. It keeps the lookup if the batch's table knows the next slot, unless isStale says
-// that other batches may have changed its ids. With a new claim in each turn, the records might never come together in one slot.
+// NextTurn prepares a batch for a further turn. If the next record is pending in a slot already, the batch keeps its lookup. With
+// a new claim in each turn, the records might never come together in one slot. But isStale always asks for a new lookup, since
+// other batches may have stored or freed the ids.
 func (s *sharedStore) NextTurn(b *Batch, isStale bool) {
 	s.table.mu.Lock()
 	s.table.replayRaced(b) // a value that another batch has stored too early is stored again
 	s.table.mu.Unlock()
-	b.withoutDigest.removeSyntheticIDs(s.table, b) // removes the synthetic ids that were not stored
+	b.withoutDigest.removeSyntheticIDs(s.table, b)
 	b.LookedUp = !isStale && b.canSkipLookup()
 }
 
 // Reconsider decides whether a batch needs another lookup. The batch was to be refused for a conflict with pending ids, and has
-// now learnt what their slot holds. If these ids are free now, only a lookup can claim them. It needs none if its next slot is
-// known, or if a conflict remains.
+// now learnt what their slot holds. If these ids are free now, only a lookup can claim them. The batch needs none if its next
+// record is pending in a slot already, or if a conflict remains.
 func (s *sharedStore) Reconsider(b *Batch) {
 	b.LookedUp = b.canSkipLookup() || b.Known.Refuses(b.Records) != nil
 }
@@ -124,10 +126,11 @@ func (s *sharedStore) Undo(ctx context.Context, b *Batch) {
 func (s *sharedStore) Outage() hold.Outage { return redisstore.OutageOf(s.server) }
 
 // AddWriter counts the batch as a writer of its verdict's slot, so that nobody frees ids that it may store. It reports whether
-// the slot is still open. A slot without writers in another partition is closed instead, so the records get a new one.
+// the slot is still open. If the slot lies in another partition and has no writers, it is closed instead. The records then get
+// a new slot, in the partition that their client has chosen.
 func (s *sharedStore) AddWriter(ctx context.Context, b *Batch) (isOpen bool, err error) {
 	slot := b.Verdict.Claim.Slot
-	if isCounted := b.TakeUnusedSlot(slot); isCounted {
+	if isCounted := b.TakeUnusedSlot(slot); isCounted { // the batch has been a writer since it claimed the slot
 		return true, nil
 	}
 	inOtherPartition := slot.Partition != b.NewSlot.Partition
@@ -159,8 +162,8 @@ func (s *sharedStore) leaveUnused(b *Batch) {
 	}
 }
 
-// leave removes the batch from the writers of a slot. If the server is down, the slot stays open; package redisstore
-// logs that.
+// leave removes the batch from the writers of a slot, so that the slot can be closed once it has none. If the server is down,
+// the batch stays counted, and the slot stays open; package redisstore logs that.
 func (s *sharedStore) leave(b *Batch, slot ids.Slot) {
 	s.changeWriters(context.Background(), b, slot, ids.Writers.Leave)
 }
@@ -192,7 +195,8 @@ func (s *sharedStore) free(ctx context.Context, b *Batch, slot ids.Slot, at int6
 	return true
 }
 
-// changeWriters changes the server's count of a slot's writers atomically, and returns the new count.
+// changeWriters changes the server's count of a slot's writers, and returns the new count, which may be ids.Closed. The change is
+// atomic, so that one Oncegate can't close a slot while another joins its writers.
 func (s *sharedStore) changeWriters(
 	ctx context.Context, b *Batch, slot ids.Slot, change func(ids.Writers) ids.Writers,
 ) (ids.Writers, error) {
@@ -237,7 +241,7 @@ func (s *sharedStore) save(b *Batch, c *ids.Claim, fromResponse bool) {
 	if !b.isUnresolved(c.Slot) {
 		s.server.Settle(b.Known, c, fromResponse, window)
 	}
-	for _, earlier := range b.unresolved {
+	for _, earlier := range b.unresolved { // c may have stored second copies of the ids that are pending in these claims
 		s.server.SettleStored(b.Known, earlier, window)
 	}
 }

@@ -127,7 +127,8 @@ func (table *Table) makeTable(room int) {
 	table.enforced = ids.NewMemory(room, table.startedAt)
 	table.room = room
 	table.core = ids.NewTableIn(table.enforced)
-	table.divideMemory(table.enforced, false, table.startedAt) // false: among the rules that enforce, not those that observe
+	const observe = false
+	table.divideMemory(table.enforced, observe, table.startedAt)
 }
 
 // Close closes the registry and the store. table may be nil.
@@ -141,9 +142,9 @@ func (table *Table) Close() {
 	table.closeStore()
 }
 
-// Sweep forgets ids that are older than their window, and producers that have been idle for too long.
-// It also reports a grown memory to OnGrowth. table may be nil.
-// at is the current time. now is the same time on the proxy's coarse clock. Both now and idle are in seconds.
+// Sweep frees memory. It forgets the ids that are older than their window, and the producers that have sent nothing for idle
+// seconds. Once a minute, it also forgets old claims and old log ends. It reports a grown memory to OnGrowth.
+// at is the current time. now is the same time on the proxy's coarse clock, in seconds. table may be nil.
 func (table *Table) Sweep(at time.Time, now, idle uint32) {
 	if table == nil {
 		return

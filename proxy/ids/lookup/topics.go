@@ -78,7 +78,7 @@ func (t *Topics) idOf(ctx context.Context, name string, since time.Time) (kafkai
 // ask asks a broker for a topic's id, and caches it with seen, the id that clients were last told. It has its own
 // timeout, since several questions share the request, and one that is cancelled must not end it for the others.
 func (t *Topics) ask(name string, seen kafkaid.TopicID) (known knownTopic, err error) {
-	if t.Cluster.Guarded() {
+	if t.Cluster.Guarded() { // the brokers ask for a login, and Oncegate has none
 		return known, errNoLogin
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), askTime)
@@ -97,7 +97,8 @@ func (t *Topics) ask(name string, seen kafkaid.TopicID) (known knownTopic, err e
 	return known, nil
 }
 
-// askPolicy asks a broker whether a topic is compacted. It returns an error if the broker does not tell.
+// askPolicy asks a broker whether a topic is compacted. It returns an error if the broker does not tell, since a wrong "no" could
+// make the caller drop a record key's last value.
 func (t *Topics) askPolicy(ctx context.Context, name string) (bool, error) {
 	answers, err := kafkalog.AskPolicies(ctx, t.Cluster, []string{name})
 	if !answers[name].IsKnown() {

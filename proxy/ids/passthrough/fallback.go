@@ -66,8 +66,9 @@ func (f *Fallback) MustFence(batch *idtable.Batch) bool {
 	return !batch.Verdict.Sure && batch.Verdict.Claim.Slot == f.toFence
 }
 
-// wait pauses so that the batch that has claimed a slot can get its response, and reports whether it did. It stops doing so
-// claimTimeout after the claim. The first call always pauses, since the claim's time may come from another machine's clock.
+// wait pauses, so that the batch that has claimed a slot can get its response. It reports whether it has paused; if not, the slot
+// is fenced or abandoned. The first call always pauses, since the claim's time may come from another machine's clock. Later calls
+// pause only until claimTimeout after the claim, and not at all if the job's deadline is near.
 func (f *Fallback) wait(ctx context.Context, claimed time.Time) bool {
 	if f.began.IsZero() {
 		f.began = time.Now()
