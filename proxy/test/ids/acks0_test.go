@@ -115,10 +115,10 @@ func TestTroubleWithoutAnswers(t *testing.T) {
 	}
 }
 
-// A batch has to pass after all. What is known to be stored is still left out.
+// A batch has to pass after all. What is known to be stored is still left out, unless it would need a dead letter.
 func TestKnownIDsDoNotPassWithoutAnswers(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, ByHeader)
+	r := NewRig(t, ByHeader, droppingConflicts)
 	c := r.Dial(t)
 	tell(c, "a")
 	c.CaughtUp()
@@ -139,7 +139,7 @@ func TestIDsAreAwayWithoutAnswers(t *testing.T) {
 	}
 	t.Run("the store is down", func(t *testing.T) {
 		server := redis.Start(t)
-		r := NewRig(t, Sharing(t, server))
+		r := NewRig(t, Sharing(t, server), NotFilling)
 		Expect(t, "first", r.Insist(t, Lettered(0, "a")).Code, 0)
 		server.Kill()
 		passes(t, r)
@@ -153,7 +153,7 @@ func TestIDsAreAwayWithoutAnswers(t *testing.T) {
 			before.Broker.KeepControl()
 			return req.ResponseKind(), nil, true
 		})
-		r := podOn(t, before.Broker, ByHeader, filling)
+		r := podOn(t, before.Broker, ByHeader)
 		passes(t, r)
 		r.Logged(t, "the ids of stored messages can't be read yet")
 	})

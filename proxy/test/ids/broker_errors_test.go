@@ -31,7 +31,7 @@ func TestIDsAreOnAllReplicas(t *testing.T) {
 // Oncegate can't decide on a producer's first batch. Those behind it must fail as well.
 func TestRuledBatchesFailBehindTheFirst(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, ByHeader, func(c *proxy.Config) { c.IDs.Rules[0].By = records.ByKey })
+	r := NewRig(t, ByHeader, NotFilling, func(c *proxy.Config) { c.IDs.Rules[0].By = records.ByKey })
 	r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		a := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
 		a.Resources = []kmsg.DescribeConfigsResponseResource{{ErrorCode: 7}}
@@ -126,7 +126,7 @@ func TestIDsInNoPartition(t *testing.T) {
 // again, and then the message is stored once.
 func TestIDsOfANewTopic(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t)
+	r := NewRuledRig(t, NotFilling)
 	asked := false
 	r.Broker.ControlKey(int16(kmsg.Metadata), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.KeepControl()

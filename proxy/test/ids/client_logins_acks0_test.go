@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 )
 
@@ -74,11 +75,14 @@ func TestNoClaimsAfterTheRightIsGone(t *testing.T) {
 }
 
 // A batch with acks=0 needs two writes, and the second fails. Its record is written unchecked, but not the one without an
-// id, which the first has stored.
+// id, which the first has stored. A rule that keeps conflicts writes all records again.
 func TestSecondAttemptKnowsStoredRecordsWithoutAnID(t *testing.T) {
 	t.Parallel()
 	inEachStore(t, func(t *testing.T, start func(*testing.T) loginsRig) {
 		r := start(t)
+		dropping := r.Config.IDs.Rules[0]
+		dropping.KeepsConflicts = false
+		Expect(t, "the rule's change", r.SetRules([]idtable.Rule{dropping}), nil)
 		r.failOnce("both", Mixed("a"))
 		c := r.login("both")
 		var writes atomic.Int32

@@ -24,16 +24,16 @@ func TestAClockThatWasAheadMakesNoWindowLonger(t *testing.T) {
 	t.Parallel()
 	const window = 2 * time.Second
 	short := func(c *proxy.Config) { c.IDs.Window = window }
-	before := NewRig(t, ByHeader, filling, short)
+	before := NewRig(t, ByHeader, short)
 	stored(t, before, aheadBy(window, "a b c"))
 	time.Sleep(window + 50*time.Millisecond)
-	r := podOn(t, before.Broker, ByHeader, filling, short)
+	r := podOn(t, before.Broker, ByHeader, short)
 	Expect(t, "after the window", stored(t, r, aheadBy(0, "a b c")), 3)
 }
 
 func TestIDsFromAClockThatIsAheadAreReadBack(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		before, sent := NewRig(t, ByHeader, filling), aheadBy(30*time.Minute, "a b c")
+		before, sent := NewRig(t, ByHeader), aheadBy(30*time.Minute, "a b c")
 		sent.Older = 7
 		stored(t, before, sent)
 		var times []int64
@@ -50,7 +50,7 @@ const twoDaysAgo = -48 * time.Hour
 
 func TestIDsWithOldTimestampsAreReadBack(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		before := NewRig(t, ByHeader, filling)
+		before := NewRig(t, ByHeader)
 		stored(t, before, aheadBy(twoDaysAgo, "a b"))
 		stored(t, before, aheadBy(twoDaysAgo, "c"))
 		Expect(t, "the message keeps its time", time.Since(before.ReadLog(t, 1)[0].Timestamp) > -twoDaysAgo, true)
@@ -61,17 +61,17 @@ func TestIDsWithOldTimestampsAreReadBack(t *testing.T) {
 // A message without an id gets no date, and nor does one that goes past Oncegate.
 func TestAnUndatedBatchHidesNoDatedOne(t *testing.T) {
 	t.Parallel()
-	before := NewRig(t, ByHeader, filling)
+	before := NewRig(t, ByHeader)
 	stored(t, before, aheadBy(twoDaysAgo, "a b c"))
 	Expect(t, "a write past Oncegate", before.Direct(t).Produce(ProduceRequest(9, -1, aheadBy(twoDaysAgo, "d")))[0].Code, 0)
-	Expect(t, "repeats", stored(t, podOn(t, before.Broker, ByHeader, filling), aheadBy(twoDaysAgo, "a b c")), 0)
+	Expect(t, "repeats", stored(t, podOn(t, before.Broker, ByHeader), aheadBy(twoDaysAgo, "a b c")), 0)
 }
 
 func TestOldTimestampsMakeNoWindowLonger(t *testing.T) {
 	t.Parallel()
 	const window = 3 * time.Second
 	short := func(c *proxy.Config) { c.IDs.Window = window }
-	before := NewRig(t, ByHeader, filling, short)
+	before := NewRig(t, ByHeader, short)
 	for _, ids := range []string{"a b", "c", "d e f"} {
 		stored(t, before, aheadBy(twoDaysAgo, ids))
 	}
@@ -80,7 +80,7 @@ func TestOldTimestampsMakeNoWindowLonger(t *testing.T) {
 		stored(t, before, aheadBy(twoDaysAgo, ids))
 	}
 	stored(t, before, aheadBy(0, "o"))
-	r := podOn(t, before.Broker, ByHeader, filling, short)
+	r := podOn(t, before.Broker, ByHeader, short)
 	Expect(t, "repeats within the window", stored(t, r, aheadBy(twoDaysAgo, "g h i j k l m n o")), 0)
 	Expect(t, "after the window", stored(t, r, aheadBy(twoDaysAgo, "a b c d e f")), 6)
 }
@@ -88,7 +88,7 @@ func TestOldTimestampsMakeNoWindowLonger(t *testing.T) {
 func TestADateCostsNoBatchThatFits(t *testing.T) {
 	t.Parallel()
 	sent := aheadBy(30*time.Minute, "a b c")
-	r := NewStrictRig(t, len(sent.Encode()), filling)
+	r := NewStrictRig(t, len(sent.Encode()))
 	Expect(t, "new messages", stored(t, r.Rig, sent), 3)
 	Expect(t, "batches that were too large", r.TooLarge.Load(), 1)
 	Expect(t, "repeats", stored(t, r.Rig, sent), 0)
@@ -98,7 +98,7 @@ func TestADateCostsNoBatchThatFits(t *testing.T) {
 // A broker drops the date if it has to compress the batch anew.
 func TestADatedBatchHasItsTopicsCodec(t *testing.T) {
 	t.Parallel()
-	r := podOn(t, fake.Start(t), ByHeader, filling)
+	r := podOn(t, fake.Start(t), ByHeader)
 	_, err := kadm.NewClient(r.Client(t)).CreateTopic(t.Context(), Partitions, 1, map[string]*string{"compression.type": new("lz4")}, Topic)
 	Expect(t, "creating the topic", err, nil)
 	stored(t, r, aheadBy(0, "a"))

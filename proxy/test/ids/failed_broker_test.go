@@ -77,7 +77,7 @@ func (k *spareBroker) pod(t *testing.T, brokers int, change ...func(*proxy.Confi
 func TestFillingNeedsOnlyTheLeaders(t *testing.T) {
 	withEachFailure(t, func(t *testing.T, k *spareBroker) {
 		k.hasFailed.Store(true)
-		awaitWhole(t, k.pod(t, 2, ByHeader, filling))
+		awaitWhole(t, k.pod(t, 2, ByHeader))
 	})
 }
 
@@ -86,7 +86,7 @@ func TestARunningPodNeedsNoBootstrapBroker(t *testing.T) {
 	withEachFailure(t, func(t *testing.T, k *spareBroker) {
 		var pods []*Rig
 		for range 2 {
-			pods = append(pods, k.pod(t, 1, ByHeader, withDeadLetters))
+			pods = append(pods, k.pod(t, 1, ByHeader, withDeadLetters, NotFilling))
 		}
 		k.hasFailed.Store(true)
 		for _, r := range pods {

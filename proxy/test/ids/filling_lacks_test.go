@@ -60,7 +60,7 @@ func TestARuleSaysWhatFillingCannotReadBack(t *testing.T) {
 			past, server := NewRig(t), redis.Start(t)
 			rule := idtable.Rule{Topics: Topic, By: records.ByContent}
 			start := func(value string) *Rig {
-				r := podOn(t, past.Broker, Sharing(t, server), Ruled(rule), filling)
+				r := podOn(t, past.Broker, Sharing(t, server), Ruled(rule))
 				r.Insist(t, Plain(1, value, Recent)) // a write waits for the reading
 				return r
 			}
@@ -94,7 +94,7 @@ func TestARuleSaysWhatFillingCannotReadBack(t *testing.T) {
 func TestARuleThatIsTooShortToFillClaimsOnlyWhatItHasSeen(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	r := NewRig(t, Sharing(t, server), Ruled(idtable.Rule{By: records.ByContent, Window: 2 * time.Second}), filling)
+	r := NewRig(t, Sharing(t, server), Ruled(idtable.Rule{By: records.ByContent, Window: 2 * time.Second}))
 	r.WatchEarlierIDs()
 	stored(t, r, Plain(0, "a", Recent))
 	awaitWhole(t, r)
@@ -110,7 +110,7 @@ func TestAPatternsTopicWarnsOfUnreadIDsBeforeItsFirstWrite(t *testing.T) {
 	old.Timestamp = time.Now().Add(-2 * time.Hour).UnixMilli()
 	stored(t, past, WithIDs(0, "a"))
 	stored(t, past, old)
-	r := podOn(t, past.Broker, ByHeader, filling, func(c *proxy.Config) { c.IDs.Rules[0].Topics = "ord*" })
+	r := podOn(t, past.Broker, ByHeader, func(c *proxy.Config) { c.IDs.Rules[0].Topics = "ord*" })
 	r.WatchEarlierIDs()
 	r.Logged(t, notice.IDsNotReadBack.Text)
 }

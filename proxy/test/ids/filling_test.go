@@ -25,6 +25,7 @@ import (
 	"github.com/oncegate/oncegate/test/kit/tier"
 )
 
+// filling takes back NotFilling.
 func filling(c *proxy.Config) { c.IDs.Rebuild = true }
 
 func soonGivingUp(c *proxy.Config) { c.GiveUp = time.Second }
@@ -78,7 +79,7 @@ func TestFillingLearnsNoIDWrongly(t *testing.T) {
 	stored(t, before, Plain(0, "n", Recent))
 	stored(t, before, Plain(0, "o", Recent-2*time.Hour.Milliseconds()))
 	aborted(t, before.Broker, "t")
-	r := podOn(t, before.Broker, Sharing(t, redis.Start(t)), Ruled(idtable.Rule{By: records.ByContent}), filling)
+	r := podOn(t, before.Broker, Sharing(t, redis.Start(t)), Ruled(idtable.Rule{By: records.ByContent}))
 	for value, want := range map[string]int64{"n": 0, "o": 1, "t": 1} {
 		Expect(t, value, stored(t, r, Plain(3, value, Recent)), want)
 	}
@@ -96,7 +97,7 @@ func TestFillingAfterALoss(t *testing.T) {
 	} {
 		before, server := NewRig(t), redis.Start(t)
 		stored(t, before, manyIDs(0, 20))
-		r := podOn(t, before.Broker, Sharing(t, server), filling)
+		r := podOn(t, before.Broker, Sharing(t, server))
 		awaitWhole(t, r)
 		lose(server)
 		Expect(t, name, r.Insist(t, manyIDs(1, 21)).Code, 0)
@@ -110,7 +111,7 @@ func TestWritesNeverOvertakeLostIDs_Slow(t *testing.T) {
 	t.Parallel()
 	before, server := NewRig(t), redis.Start(t)
 	stored(t, before, manyIDs(0, 1))
-	r := podOn(t, before.Broker, Sharing(t, server), filling, func(c *proxy.Config) { c.GiveUp = time.Second })
+	r := podOn(t, before.Broker, Sharing(t, server), func(c *proxy.Config) { c.GiveUp = time.Second })
 	awaitWhole(t, r)
 	held, release := r.HoldOne(kmsg.Fetch)
 	server.Do(t, "flushall")
@@ -132,7 +133,7 @@ func TestFillingACluster_Slow(t *testing.T) {
 	t.Parallel()
 	before, cluster := NewRig(t), redis.StartCluster(t)
 	start := func() *Rig {
-		r := podOn(t, before.Broker, Sharing(t, cluster.Masters[0]), filling)
+		r := podOn(t, before.Broker, Sharing(t, cluster.Masters[0]))
 		awaitWhole(t, r)
 		return r
 	}
@@ -160,7 +161,7 @@ func countFetches(broker *kfake.Cluster) *atomic.Int32 {
 func TestFillingFollowsTheTopic(t *testing.T) {
 	t.Parallel()
 	past, server := NewRig(t), redis.Start(t)
-	podOn(t, past.Broker, Sharing(t, server), filling, func(c *proxy.Config) { c.IDs.Rules[0].Observe = true })
+	podOn(t, past.Broker, Sharing(t, server), func(c *proxy.Config) { c.IDs.Rules[0].Observe = true })
 	awaitBookmark := func(offset string) {
 		Eventually(t, "the bookmark is at "+offset, func() bool {
 			names := server.Keys(t, "oncegate:read:*:0")
@@ -170,7 +171,7 @@ func TestFillingFollowsTheTopic(t *testing.T) {
 	awaitBookmark("0")
 	stored(t, past, manyIDs(0, 20))
 	awaitBookmark("20")
-	r := podOn(t, past.Broker, Sharing(t, server), filling)
+	r := podOn(t, past.Broker, Sharing(t, server))
 	fetches := countFetches(past.Broker)
 	awaitWhole(t, r)
 	Expect(t, "reads", fetches.Load(), 0)
@@ -180,10 +181,10 @@ func TestFillingFollowsTheTopic(t *testing.T) {
 func TestFillingLengthensTheWindow(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	first := NewRig(t, Sharing(t, server))
+	first := NewRig(t, Sharing(t, server), NotFilling)
 	stored(t, first, manyIDs(0, 1))
 	first.Shutdown(t.Context())
-	awaitWhole(t, podOn(t, first.Broker, Sharing(t, server), filling, func(c *proxy.Config) { c.IDs.Rules[0].Window = week }))
+	awaitWhole(t, podOn(t, first.Broker, Sharing(t, server), func(c *proxy.Config) { c.IDs.Rules[0].Window = week }))
 	name := server.Keys(t, "oncegate:"+strings.Repeat("?", 16))[0]
 	Expect(t, "its life", server.TTL(t, name).Round(24*time.Hour), week)
 }
@@ -203,7 +204,7 @@ func TestFillingKeepsLastValues(t *testing.T) {
 			for _, value := range history {
 				send(before, value)
 			}
-			r := podOn(t, before.Broker, store, Ruled(idtable.Rule{Parts: "json:id"}), filling)
+			r := podOn(t, before.Broker, store, Ruled(idtable.Rule{Parts: "json:id"}))
 			send(r, 'a')
 			Expect(t, history, int(r.Direct(t).End(0))-len(history), want)
 		}
@@ -224,7 +225,7 @@ func TestFillingLeavesOutTopicsWithLastValues(t *testing.T) {
 	}
 	for topic, precaution := range map[string]string{"careful": "on", "compacted": ""} {
 		send(before, topic)
-		r := podOn(t, broker, Sharing(t, redis.Start(t)), filling, Ruled(idtable.Rule{Topics: topic, Parts: "header:id", Precaution: precaution}))
+		r := podOn(t, broker, Sharing(t, redis.Start(t)), Ruled(idtable.Rule{Topics: topic, Parts: "header:id", Precaution: precaution}))
 		r.WatchEarlierIDs()
 		r.Logged(t, notice.IDsFromBeforeNotRead.Text)
 		Expect(t, topic, send(r, topic), 1)
@@ -245,7 +246,7 @@ func TestFillingOfOneTopicStopsNoOther(t *testing.T) {
 			resp.Topics = []kmsg.FetchResponseTopic{{Topic: "quiet", Partitions: []kmsg.FetchResponseTopicPartition{{ErrorCode: code}}}}
 			return resp, nil, req.(*kmsg.FetchRequest).Topics[0].Topic == "quiet" && !isMended.Load()
 		})
-		r := podOn(t, broker, Sharing(t, redis.Start(t)), Ruled(quietRule, busyRule), filling)
+		r := podOn(t, broker, Sharing(t, redis.Start(t)), Ruled(quietRule, busyRule))
 		r.Logged(t, want.Text)
 		Expect(t, "the other topic", stores(r, t, "busy", "a", 0), 0)
 		_, isAwaited := r.AwaitedTopic()
@@ -269,7 +270,7 @@ func TestFillingHoldsWritesForAWhile_Slow(t *testing.T) {
 	stores(before, t, "quiet", "a", 0)
 	held, release := before.HoldOne(kmsg.Fetch)
 	defer release()
-	r := podOn(t, broker, Sharing(t, redis.Start(t)), Ruled(quietRule, busyRule), filling, func(c *proxy.Config) { c.IDs.Forward = true })
+	r := podOn(t, broker, Sharing(t, redis.Start(t)), Ruled(quietRule, busyRule), func(c *proxy.Config) { c.IDs.Forward = true })
 	<-held
 	Expect(t, "the other topic", stores(r, t, "busy", "a", 0), 1)
 	Expect(t, "writes wait", r.IDStats().Rebuilding, true)
@@ -282,7 +283,7 @@ func TestFillingPassesOverAnUnreadableRecord(t *testing.T) {
 	t.Parallel()
 	before := NewRig(t)
 	before.SendBatch(t, &kgo.Record{Value: []byte("no JSON")}, &kgo.Record{Value: ValueFor("a=1")})
-	r := podOn(t, before.Broker, Sharing(t, redis.Start(t)), Ruled(idtable.Rule{Parts: "json:id"}), filling)
+	r := podOn(t, before.Broker, Sharing(t, redis.Start(t)), Ruled(idtable.Rule{Parts: "json:id"}))
 	r.SendBatch(t, &kgo.Record{Value: ValueFor("a=1")})
 	Expect(t, "records", r.Direct(t).End(0), 2)
 	r.Logged(t, notice.StoredRecordUnreadable.Text)
@@ -292,7 +293,7 @@ func TestFillingLeavesRoomInTheStore(t *testing.T) {
 	t.Parallel()
 	before := NewRig(t)
 	stored(t, before, manyIDs(0, 40_000))
-	r := podOn(t, before.Broker, Sharing(t, redis.Start(t, "--maxmemory", "4mb")), filling)
+	r := podOn(t, before.Broker, Sharing(t, redis.Start(t, "--maxmemory", "4mb")))
 	r.Logged(t, notice.NoRoomForIDs.Text)
 	Expect(t, "a known id, and a new one", stored(t, r, messages(0, "", "1 new")), 1)
 }
@@ -328,12 +329,12 @@ func TestARuleSaysThatItLacksEarlierIDs(t *testing.T) {
 		if isShared {
 			store = Sharing(t, redis.Start(t))
 		}
-		r := podOn(t, broker, store, Ruled(busyRule))
+		r := podOn(t, broker, store, NotFilling, Ruled(busyRule))
 		stores(r, t, "busy", "a", 0)
 		stores(r, t, "quiet", "a", time.Minute)
 		r.Shutdown(t.Context())
 		began := time.Now()
-		r = podOn(t, broker, store, Ruled(quietRule, busyRule))
+		r = podOn(t, broker, store, NotFilling, Ruled(quietRule, busyRule))
 		Expect(t, "the repeat", stores(r, t, "quiet", "a", 0), 1)
 		r.WatchEarlierIDs()
 		r.Logged(t, notice.IDsFromBefore.Text)

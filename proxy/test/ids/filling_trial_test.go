@@ -45,12 +45,12 @@ func TestFillingUnderObserveChangesNoEntryOfOthers(t *testing.T) {
 		pay(first, t, "a11")
 		before, _ := onlyEntry(t, server)
 		trial := idtable.Rule{Parts: "json:id", Compare: "json:at", RejectConflicts: true, Window: week, Observe: true, Deliveries: "x-round"}
-		podOn(t, first.Broker, Sharing(t, server), filling, Ruled(trial)).Logged(t, end)
+		podOn(t, first.Broker, Sharing(t, server), Ruled(trial)).Logged(t, end)
 		if after, life := onlyEntry(t, server); after != before || life > time.Hour {
 			t.Errorf("the entry %q has become %q for %v", before, after, life)
 		}
 		trial.Observe = false
-		r := podOn(t, first.Broker, Sharing(t, server), filling, Ruled(trial))
+		r := podOn(t, first.Broker, Sharing(t, server), Ruled(trial))
 		Expect(t, "once it is enforced", []int16{pay(r, t, "a21"), pay(r, t, "a12")}, []int16{0, wire.InvalidRecord})
 	}
 }
@@ -59,10 +59,10 @@ func TestFillingMendsWhatAShorterWindowHasWritten_Slow(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	server := redis.Start(t)
-	r := NewRig(t, Sharing(t, server), filling, Ruled(byAmount), func(c *proxy.Config) { c.IDs.Rules[0].Window = week })
+	r := NewRig(t, Sharing(t, server), Ruled(byAmount), func(c *proxy.Config) { c.IDs.Rules[0].Window = week })
 	pay(r, t, "a11")
 	own, _ := onlyEntry(t, server)
-	shorter := podOn(t, r.Broker, Sharing(t, server), filling, Ruled(idtable.Rule{Parts: "json:id"}))
+	shorter := podOn(t, r.Broker, Sharing(t, server), Ruled(idtable.Rule{Parts: "json:id"}))
 	awaitWhole(t, shorter)
 	r.Logged(t, notice.EntriesOfOthers.Text)
 	if value, life := onlyEntry(t, server); value != own || life < week/2 {
@@ -81,7 +81,7 @@ func TestFillingMendsWhatAShorterWindowHasWritten_Slow(t *testing.T) {
 func TestFillingAfterAChangeOfCompareWithoutARestart(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	r := NewRig(t, Sharing(t, server), filling, Ruled(idtable.Rule{Parts: "json:id"}))
+	r := NewRig(t, Sharing(t, server), Ruled(idtable.Rule{Parts: "json:id"}))
 	pay(r, t, "a11")
 	rule := *r.RuleStates()[0].Rule
 	rule.Compare, rule.RejectConflicts = byAmount.Compare, true
@@ -95,7 +95,7 @@ func TestFillingLetsNoCopyLengthenOrShortenAWindow(t *testing.T) {
 	for _, age := range []time.Duration{30 * time.Minute, 50 * time.Minute} {
 		stored(t, before, Plain(0, "a", time.Now().Add(-age).UnixMilli()))
 	}
-	awaitWhole(t, podOn(t, before.Broker, Sharing(t, server), filling, Ruled(idtable.Rule{By: records.ByParts, Parts: "content"})))
+	awaitWhole(t, podOn(t, before.Broker, Sharing(t, server), Ruled(idtable.Rule{By: records.ByParts, Parts: "content"})))
 	_, life := onlyEntry(t, server)
 	Expect(t, "its life", life.Round(10*time.Minute), 30*time.Minute)
 }
@@ -115,14 +115,14 @@ func TestFillingReadsAgainWithTheRightRegistry(t *testing.T) {
 		registry *schemas
 		reads    bool
 	}{{&schemas{url: empty.URL}, true}, {&schemas{url: empty.URL}, false}, {newSchemas(t), true}, {newSchemas(t), false}} {
-		r := podOn(t, before.Broker, store, c.registry.byAvro(t), filling)
+		r := podOn(t, before.Broker, store, c.registry.byAvro(t))
 		awaitWhole(t, r)
 		bookmark := server.Get(server.Keys(t, "oncegate:read:*:0")[0])
 		Expect(t, fmt.Sprint("a new reading in step ", step), bookmark != last, c.reads)
 		last = bookmark
 		r.Shutdown(t.Context())
 	}
-	podOn(t, before.Broker, store, newSchemas(t).byAvro(t), filling).SendBatch(t, &kgo.Record{Value: payment})
+	podOn(t, before.Broker, store, newSchemas(t).byAvro(t)).SendBatch(t, &kgo.Record{Value: payment})
 	Expect(t, "records", before.Direct(t).End(0), 1)
 }
 
@@ -132,7 +132,7 @@ func TestFillingCatchesUpInANearlyFullStore(t *testing.T) {
 		t.Skip("it has no maxmemory")
 	}
 	before, server := NewRig(t), redis.Start(t)
-	first := podOn(t, before.Broker, Sharing(t, server), filling)
+	first := podOn(t, before.Broker, Sharing(t, server))
 	awaitWhole(t, first)
 	first.Shutdown(t.Context())
 	stored(t, before, manyIDs(0, 20))
@@ -143,5 +143,5 @@ func TestFillingCatchesUpInANearlyFullStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	server.Do(t, "config", "set", "maxmemory", used*100/85)
-	Expect(t, "new records", stored(t, podOn(t, before.Broker, Sharing(t, server), filling), manyIDs(1, 20)), 0)
+	Expect(t, "new records", stored(t, podOn(t, before.Broker, Sharing(t, server)), manyIDs(1, 20)), 0)
 }

@@ -74,7 +74,7 @@ func newMeteredRig(b *Bubble, broker *kfake.Cluster) (*Rig, *meter) {
 	}
 	dial := func(_ context.Context, addr string) (net.Conn, error) { return b.Dial(cmp.Or(ways[addr], addr)) }
 	up := upstream.Config{Brokers: broker.ListenAddrs()[:1], Network: dial}
-	return StartRig(b.T, up, broker, ByHeader, func(c *proxy.Config) { c.Network = b.Listen }), m
+	return StartRig(b.T, up, broker, ByHeader, NotFilling, func(c *proxy.Config) { c.Network = b.Listen }), m
 }
 
 // atMost checks the number of requests of a kind.

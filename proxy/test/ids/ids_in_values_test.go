@@ -131,11 +131,11 @@ func TestLogIsReadWhileTheRegistryIsDown(t *testing.T) {
 			if where == "slot" {
 				store = Sharing(t, redis.Start(t))
 			}
-			before, l := NewLyingRig(t, WithCode(InDoubt), store, registry.byAvro(t))
+			before, l := NewLyingRig(t, WithCode(InDoubt), store, NotFilling, registry.byAvro(t))
 			l.Once()
 			Expect(t, "first", before.Dial(t).Code(first), InDoubt)
 			registry.down.Store("1")
-			changes, code := []func(*proxy.Config){store, registry.byAvro(t)}, int16(wire.NotEnoughReplicas)
+			changes, code := []func(*proxy.Config){store, NotFilling, registry.byAvro(t)}, int16(wire.NotEnoughReplicas)
 			if where == "rebuild" {
 				changes, code = append(changes, filling, soonGivingUp), wire.RequestTimedOut
 			}

@@ -65,7 +65,7 @@ func awaitAnswer(t *testing.T, r *Rig, word, want string) {
 
 func TestLookupTellsWhatTheTopicHas(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		r := NewRig(t, ByHeader, store, filling, keepingConflicts)
+		r := NewRig(t, ByHeader, store, filling)
 		awaitAnswer(t, r, "k=other#b", "new, send")
 		before := time.Now()
 		write(t, r, "k=1#a", "k=1#a k=2#b") // asking has claimed nothing
@@ -86,8 +86,8 @@ func TestLookupTellsWhatTheTopicHas(t *testing.T) {
 func TestLookupKnowsWhatAnotherOncegateHasStored(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	first := NewRig(t, Sharing(t, server), filling, func(c *proxy.Config) { c.IDs.Rules[0].Compare = "record-key" })
-	second := podOn(t, first.Broker, Sharing(t, server), filling, keepingConflicts) // it has to read the originals
+	first := NewRig(t, Sharing(t, server), func(c *proxy.Config) { c.IDs.Rules[0].Compare = "record-key" })
+	second := podOn(t, first.Broker, Sharing(t, server), filling) // it has to read the originals
 	write(t, first, "k=1#a j=1#b j")
 	awaitAnswer(t, second, "k=1#a", "stored at 0")
 	expectAnswers(t, first, map[string]string{"k=2#a": "stored at 0"})
@@ -152,7 +152,7 @@ func TestLookupNoticesAStoreThatIsEmptiedOrDown(t *testing.T) {
 	t.Parallel()
 	past, server := NewRig(t), redis.Start(t)
 	write(t, past, "k=1#a")
-	r := podOn(t, past.Broker, Sharing(t, server), filling)
+	r := podOn(t, past.Broker, Sharing(t, server))
 	awaitAnswer(t, r, "k=1#a", "stored at 0")
 	Eventually(t, "the store has a heartbeat", func() bool { return len(server.Keys(t, "oncegate:mark:*")) > 0 })
 	server.Do(t, "flushall")
@@ -167,9 +167,9 @@ func TestLookupNoticesAStoreThatIsEmptiedOrDown(t *testing.T) {
 func TestLookupDoesNotGuessWithoutTheOriginal(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	first := NewRig(t, Sharing(t, server))
+	first := NewRig(t, Sharing(t, server), droppingConflicts)
 	write(t, first, "k=1#a")
-	second := podOn(t, first.Broker, Sharing(t, server), keepingConflicts)
+	second := podOn(t, first.Broker, Sharing(t, server))
 	first.Broker.DeleteRecords(Topic, 0, 1)
 	awaitAnswer(t, second, "#a", "stored at 0, send")
 	expectAnswers(t, second, map[string]string{"k=1#a": "error"})
@@ -177,7 +177,7 @@ func TestLookupDoesNotGuessWithoutTheOriginal(t *testing.T) {
 
 func TestLookupForgetsADeletedTopic(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, ByHeader, filling)
+	r := NewRig(t, ByHeader)
 	write(t, r, "k=1#a")
 	expectAnswers(t, r, map[string]string{"k=1#a": "stored at 0"})
 	r.RemakeTopic(t)
@@ -201,7 +201,7 @@ func TestLookupReadsAvro(t *testing.T) {
 		fmt.Fprintf(w, `{"schema":%q}`, `{"type":"record","name":"Order","fields":[{"name":"id","type":"string"}]}`)
 	}))
 	t.Cleanup(server.Close)
-	r := NewRig(t, (&schemas{url: server.URL}).byAvro(t), filling)
+	r := NewRig(t, (&schemas{url: server.URL}).byAvro(t))
 	Expect(t, "code", persist(r, t, Valued{Words: "1:a 1:b"}), 0)
 	message := &identity.Record{Key: []byte("k"), Value: ValueFor("1:b")}
 	Expect(t, "the message", answerTo(t, r, lookup.Question{Topic: Topic, Message: message}), "stored at 1")
@@ -216,7 +216,7 @@ func TestLookupOnACompactedTopicWithAStore(t *testing.T) {
 	awaitAnswer(t, r, "k=1#a", "new, send")
 	write(t, r, "k=1#a")
 	awaitAnswer(t, r, "k=2#b", "new, send")
-	emptied := podOn(t, r.Broker, Sharing(t, redis.Start(t)), filling)
+	emptied := podOn(t, r.Broker, Sharing(t, redis.Start(t)))
 	emptied.WatchEarlierIDs()
 	expectAnswers(t, emptied, map[string]string{"k=1#a": "error"})
 }
@@ -235,12 +235,12 @@ func TestLookupReadsAnOriginalAfterARestart(t *testing.T) {
 func TestLookupLetsNobodyDropAMessageWhileIDsAreRead(t *testing.T) {
 	t.Parallel()
 	state := stateIn(t.TempDir())
-	first := NewRig(t, ByHeader, state, keepingConflicts, comparingContent)
+	first := NewRig(t, ByHeader, NotFilling, state, comparingContent)
 	write(t, first, "k=1#a")
 	first.Shutdown(t.Context())
 	release := make(chan struct{})
 	holdFetches(first.Broker, release)
-	r := podOn(t, first.Broker, ByHeader, state, filling, keepingConflicts, comparingContent)
+	r := podOn(t, first.Broker, ByHeader, state, filling, comparingContent)
 	expectAnswers(t, r, map[string]string{"k=1#a": "stored at 0, send"})
 	close(release)
 	awaitAnswer(t, r, "k=1#a", "stored at 0")

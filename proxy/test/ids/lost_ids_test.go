@@ -57,7 +57,7 @@ func TestAnUpgradeFailsNoWrite(t *testing.T) {
 					}
 					return podOn(t, broker, append([]func(*proxy.Config){ByHeader, stateIn(dir)}, more...)...)
 				}
-				old := start()
+				old := start(NotFilling)
 				old.WatchEarlierIDs()
 				stored(t, old, manyIDs(0, 3))
 				if where == "a store" {
@@ -89,7 +89,7 @@ func TestAnUpgradeFailsNoWrite(t *testing.T) {
 
 func TestANewRuleFailsNoWrite(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		r := NewRig(t, store, Ruled(idtable.Rule{Topics: "other", Parts: "header:id"}), filling)
+		r := NewRig(t, store, Ruled(idtable.Rule{Topics: "other", Parts: "header:id"}))
 		stored(t, r, manyIDs(0, 3))
 		Eventually(t, "the topics are listed", func() bool { _, isAwaited := r.AwaitedTopic(); return !isAwaited })
 		release := make(chan struct{})
@@ -125,7 +125,7 @@ func TestAReadingGoesOnAfterARestart(t *testing.T) {
 		resp.Topics = []kmsg.FetchResponseTopic{{Topic: Topic, Partitions: []kmsg.FetchResponseTopicPartition{refusal}}}
 		return resp, nil, asked.Partition == 1 && !hasLeader.Load()
 	})
-	first := podOn(t, past.Broker, ByHeader, stateIn(dir), filling)
+	first := podOn(t, past.Broker, ByHeader, stateIn(dir))
 	first.Logged(t, notice.RebuildDelayed.Text)
 	Eventually(t, "the bookmarks are saved", func() bool {
 		for _, b := range journal.LoadBookmarks(dir) {
@@ -136,7 +136,7 @@ func TestAReadingGoesOnAfterARestart(t *testing.T) {
 	first.Shutdown(t.Context())
 	fetches.Store(0)
 
-	r := podOn(t, past.Broker, ByHeader, stateIn(dir), filling, soonGivingUp)
+	r := podOn(t, past.Broker, ByHeader, stateIn(dir), soonGivingUp)
 	Expect(t, "while ids are missing", codeOf(t, r, messages(0, "", "x")), wire.RequestTimedOut)
 	hasLeader.Store(true)
 	awaitWhole(t, r)
@@ -148,12 +148,12 @@ func TestATopicWithoutIDsIsReadOnlyOnce(t *testing.T) {
 	t.Parallel()
 	past, dir := NewRig(t), t.TempDir()
 	stored(t, past, Plain(0, "abc", Recent))
-	first := podOn(t, past.Broker, ByHeader, stateIn(dir), filling)
+	first := podOn(t, past.Broker, ByHeader, stateIn(dir))
 	Eventually(t, "the journal begins", func() bool { files, _ := filepath.Glob(filepath.Join(dir, "*.journal")); return len(files) > 0 })
 	awaitWhole(t, first)
 	first.Shutdown(t.Context())
 	fetches := countFetches(past.Broker)
-	awaitWhole(t, podOn(t, past.Broker, ByHeader, stateIn(dir), filling))
+	awaitWhole(t, podOn(t, past.Broker, ByHeader, stateIn(dir)))
 	Expect(t, "reads", fetches.Load(), 0)
 }
 
@@ -161,7 +161,7 @@ func TestATopicWithoutIDsIsReadOnlyOnce(t *testing.T) {
 func TestARestartMissesNothingThatOthersHaveWritten(t *testing.T) {
 	t.Parallel()
 	past, dir := NewRig(t), t.TempDir()
-	start := func() *Rig { return podOn(t, past.Broker, ByHeader, stateIn(dir), filling) }
+	start := func() *Rig { return podOn(t, past.Broker, ByHeader, stateIn(dir)) }
 	first := start()
 	awaitWhole(t, first)
 	Eventually(t, "the bookmarks are saved", func() bool { return len(journal.LoadBookmarks(dir)) > 0 })
@@ -179,7 +179,7 @@ func TestARestartMissesNothingThatOthersHaveWritten(t *testing.T) {
 func TestATopicThatJoinsAWholeRuleIsRead(t *testing.T) {
 	t.Parallel()
 	right := idtable.Rule{Topics: "*", By: records.ByParts, Parts: "header:id"}
-	r := NewRig(t, Ruled(idtable.Rule{Parts: "header:wrong"}, right), filling)
+	r := NewRig(t, Ruled(idtable.Rule{Parts: "header:wrong"}, right))
 	stored(t, r, manyIDs(0, 3))
 	Eventually(t, "the second rule is whole", func() bool { rule := r.RuleStates()[1]; return rule.Whole == rule.Window })
 	r.SetRules([]idtable.Rule{right})
@@ -189,13 +189,13 @@ func TestATopicThatJoinsAWholeRuleIsRead(t *testing.T) {
 func TestAShorterWindowKeepsTheBookmarks(t *testing.T) {
 	t.Parallel()
 	past, dir := NewRig(t), t.TempDir()
-	first := podOn(t, past.Broker, ByHeader, stateIn(dir), filling)
+	first := podOn(t, past.Broker, ByHeader, stateIn(dir))
 	stored(t, first, messages(0, "", "own"))
 	awaitWhole(t, first)
 	Eventually(t, "the bookmarks are saved", func() bool { return len(journal.LoadBookmarks(dir)) > 0 })
 	first.Shutdown(t.Context())
 	stored(t, past, manyIDs(0, 3))
-	r := podOn(t, past.Broker, ByHeader, stateIn(dir), filling, func(c *proxy.Config) { c.IDs.Window /= 2 })
+	r := podOn(t, past.Broker, ByHeader, stateIn(dir), func(c *proxy.Config) { c.IDs.Window /= 2 })
 	Expect(t, "repeats", stored(t, r, manyIDs(0, 3)), 0)
 }
 
@@ -204,12 +204,12 @@ func TestBookmarksThatAreOnlyBehindFailNoWrite(t *testing.T) {
 	t.Parallel()
 	for isLost, want := range map[bool]int16{false: 0, true: wire.RequestTimedOut} {
 		past, server := NewRig(t), redis.Start(t)
-		first := podOn(t, past.Broker, Sharing(t, server), filling)
+		first := podOn(t, past.Broker, Sharing(t, server))
 		awaitWhole(t, first)
 		first.Shutdown(t.Context())
 		between := past
 		if !isLost {
-			between = podOn(t, past.Broker, Sharing(t, server))
+			between = podOn(t, past.Broker, Sharing(t, server), NotFilling)
 		}
 		meanwhile := manyIDs(0, 11_000)
 		meanwhile.Timestamp = time.Now().UnixMilli()
@@ -223,7 +223,7 @@ func TestBookmarksThatAreOnlyBehindFailNoWrite(t *testing.T) {
 			}
 			return nil, nil, false
 		})
-		r := podOn(t, past.Broker, Sharing(t, server), filling, func(c *proxy.Config) { c.GiveUp = 5 * time.Second })
+		r := podOn(t, past.Broker, Sharing(t, server), func(c *proxy.Config) { c.GiveUp = 5 * time.Second })
 		Expect(t, "a new id", codeOf(t, r, messages(1, "", "new")), want)
 		close(release)
 	}
@@ -233,11 +233,11 @@ func TestBookmarksThatAreOnlyBehindFailNoWrite(t *testing.T) {
 func TestAFirstReadingShortensNoWindow(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	first, b := NewRig(t, Sharing(t, server)), manyIDs(0, 1)
+	first, b := NewRig(t, Sharing(t, server), NotFilling), manyIDs(0, 1)
 	b.Timestamp -= (45 * time.Minute).Milliseconds()
 	stored(t, first, b)
 	first.Shutdown(t.Context())
-	awaitWhole(t, podOn(t, first.Broker, Sharing(t, server), filling))
+	awaitWhole(t, podOn(t, first.Broker, Sharing(t, server)))
 	name := server.Keys(t, "oncegate:"+strings.Repeat("?", 16))[0]
 	Expect(t, "its life", server.TTL(t, name).Round(10*time.Minute), time.Hour)
 }
@@ -284,7 +284,7 @@ func TestReadingLeavesRoomForWrites(t *testing.T) {
 	t.Parallel()
 	past := NewRig(t)
 	stored(t, past, manyIDs(0, 25_000))
-	r := podOn(t, past.Broker, ByHeader, filling, func(c *proxy.Config) { c.IDs.Bytes, c.IDs.MostIDs = 65536, 20_000 })
+	r := podOn(t, past.Broker, ByHeader, func(c *proxy.Config) { c.IDs.Bytes, c.IDs.MostIDs = 65536, 20_000 })
 	r.Logged(t, notice.NoMemoryForIDs.Text)
 	Expect(t, "a new id", stored(t, r, messages(0, "", "new")), 1)
 	Expect(t, "the ids that were read", stored(t, r, manyIDs(0, 10_000)), 0)

@@ -54,7 +54,7 @@ func newFetchRig(t *testing.T, change ...func(*proxy.Config)) *fetchRig {
 		}
 		x.Answer(answer)
 	}))
-	r.Rig = NewRigThrough(t, broker, addr, change...)
+	r.Rig = NewRigThrough(t, broker, addr, append(change, NotFilling)...)
 	return r
 }
 
@@ -121,7 +121,7 @@ func TestOriginalsThatCantBeReadFailNoWrite(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			InBubble(t, func(t *testing.T, b *Bubble) {
-				r := b.NewRig(Ruled(idtable.Rule{Parts: "json:id", Compare: amountAndTime}))
+				r := b.NewRig(NotFilling, Ruled(idtable.Rule{Parts: "json:id", Compare: amountAndTime}))
 				pay(r, t, "a11")
 				setRule(r, idtable.Rule{Compare: "json:amount"})
 				fetches, began := failFetches(r.Broker, c.code, c.count), time.Now()
@@ -219,7 +219,7 @@ func TestOriginalsOfManyPartitionsWaitWhileTheLeaderAnswers(t *testing.T) {
 					x.Answer(answer)
 				}))
 				up := upstream.Config{Brokers: broker.ListenAddrs(), Network: func(context.Context, string) (net.Conn, error) { return b.Dial(addr) }}
-				r := StartRig(t, up, broker, Ruled(idtable.Rule{Parts: "json:id", Compare: amountAndTime}), func(c *proxy.Config) { c.Network = b.Listen })
+				r := StartRig(t, up, broker, NotFilling, Ruled(idtable.Rule{Parts: "json:id", Compare: amountAndTime}), func(c *proxy.Config) { c.Network = b.Listen })
 				r.Network = func(_ context.Context, addr string) (net.Conn, error) { return b.Dial(addr) }
 				r.Direct(t).Ask(&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: Topic, Count: count}}})
 				client := r.Dial(t)

@@ -103,7 +103,7 @@ func TestNoConflictGoesToATopicWithARetention(t *testing.T) {
 
 func TestARefusedConflictSparesOtherBatches(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		r := lettersRig{Rig: NewRig(t, ByHeader, store, keepingConflicts), t: t}
+		r := lettersRig{Rig: NewRig(t, ByHeader, store), t: t}
 		watchCreations(r.Broker, wire.PolicyViolation)
 		c := r.Dial(t)
 		var codes []int16
@@ -130,7 +130,7 @@ func TestARefusedConflictSparesOtherBatches(t *testing.T) {
 // Its client would not learn of a refusal.
 func TestAConflictThatCantBeKeptIsStoredWithoutAcks(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		r := lettersRig{Rig: NewRig(t, ByHeader, store, keepingConflicts), t: t}
+		r := lettersRig{Rig: NewRig(t, ByHeader, store), t: t}
 		watchCreations(r.Broker, wire.TopicAuthorizationFailed)
 		c := r.Dial(t)
 		c.Produce(ProduceRequest(9, 1, messages(0, "a", "1")))
@@ -142,7 +142,7 @@ func TestAConflictThatCantBeKeptIsStoredWithoutAcks(t *testing.T) {
 // A true retry goes into the slot of its first attempt.
 func TestARetryInAnOldSlotIsNoConflict(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		r, l := NewLyingRig(t, WithCode(InDoubt), ByHeader, store, keepingConflicts)
+		r, l := NewLyingRig(t, WithCode(InDoubt), ByHeader, store)
 		created := watchCreations(r.Broker, wire.TopicAuthorizationFailed)
 		l.Once()
 		Expect(t, "first", r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "a", "1")))[0].Code, InDoubt)

@@ -189,7 +189,7 @@ func TestRebuildBehindATimestampThatWasAhead(t *testing.T) {
 	before, now := NewRig(t), time.Now()
 	before.Insist(t, Plain(0, "a", now.Add(-time.Minute).UnixMilli()))
 	before.Insist(t, Plain(0, "b", now.Add(-2*time.Hour).UnixMilli()))
-	r := podOn(t, before.Broker, ByContent, filling)
+	r := podOn(t, before.Broker, ByContent)
 	Expect(t, "within its window", r.Insist(t, Plain(0, "a", now.UnixMilli())), Answer{0, 0, 0})
 	Expect(t, "after its window", r.Insist(t, Plain(0, "b", now.UnixMilli())), Answer{0, 0, 2})
 }

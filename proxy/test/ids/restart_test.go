@@ -19,6 +19,7 @@ import (
 func idsIn(dir string) func(*proxy.Config) {
 	return func(c *proxy.Config) {
 		ByContent(c)
+		NotFilling(c) // only the journal may bring the ids back
 		c.IDs.Journal.Dir, c.IDs.Journal.Log = dir, zap.NewNop()
 	}
 }

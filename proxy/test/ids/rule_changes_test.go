@@ -16,7 +16,7 @@ import (
 func TestRulesChange(t *testing.T) {
 	t.Parallel()
 	none, content := []idtable.Rule{}, []idtable.Rule{{Topics: Topic, By: records.ByContent}}
-	r := NewRuledRig(t, func(c *proxy.Config) { c.IDs.Rules = none })
+	r := NewRuledRig(t, NotFilling, func(c *proxy.Config) { c.IDs.Rules = none })
 	stored := int64(0)
 	send := func(c *Client, b *Batch, values string, want int64) {
 		t.Helper()

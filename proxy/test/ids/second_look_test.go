@@ -233,7 +233,7 @@ func TestARepeatOfAnyCopyIsNoConflict(t *testing.T) {
 	t.Parallel()
 	past := NewRig(t)
 	emit(past.Direct(t), "a1:paid a1:refunded")
-	r := lettersRig{Rig: podOn(t, past.Broker, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true}), filling), t: t}
+	r := lettersRig{Rig: podOn(t, past.Broker, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true})), t: t}
 	Expect(t, "code", emit(r.Dial(t), "a1:paid a1:refunded A1:paid A1:refunded a1:lost"), 0)
 	Expect(t, "kept", r.events(ownTopic), "a1:lost")
 	Expect(t, "the lookup", []string{askAbout(t, r.Rig, "a1:paid"), askAbout(t, r.Rig, "a1:refunded")}, []string{"stored at 0", "stored at 1"})

@@ -24,7 +24,7 @@ func TestASecondWriterIsSeen(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		past := podOn(t, fake.Start(t, kfake.SeedTopics(1, Topic, "skipped")))
 		past.SendBatch(t, paymentOf("older than the rule", 1), paymentOf("older than the rule", 1))
-		r := podOn(t, past.Broker, store, Ruled(idtable.Rule{Parts: "json:id", DeadLetter: "skipped"}), filling)
+		r := podOn(t, past.Broker, store, Ruled(idtable.Rule{Parts: "json:id", DeadLetter: "skipped"}))
 		awaitWhole(t, r)
 		r.SendBatch(t, paymentOf("conflict", 1), paymentOf("put back", 1), paymentOf("delivered", 1), paymentOf("deleted", 1), paymentOf("twice", 1))
 
@@ -52,7 +52,7 @@ func TestASecondWriterIsSeen(t *testing.T) {
 func TestASecondWriterWhoseCopiesDiffer(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		past := NewRig(t)
-		r := podOn(t, past.Broker, store, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true}), filling)
+		r := podOn(t, past.Broker, store, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true}))
 		awaitWhole(t, r)
 		r.SendBatch(t, paymentOf("twice", 1))
 		past.SendBatch(t, paymentOf("twice", 2))
@@ -63,7 +63,7 @@ func TestASecondWriterWhoseCopiesDiffer(t *testing.T) {
 func TestTheMemoryReadsOnlyWhatOthersWrite(t *testing.T) {
 	t.Parallel()
 	past := NewRig(t)
-	r := podOn(t, past.Broker, ByHeader, filling)
+	r := podOn(t, past.Broker, ByHeader, droppingConflicts)
 	awaitWhole(t, r)
 	Expect(t, "its own", stored(t, r, manyIDs(0, 20)), 20)
 	fetches := countFetches(past.Broker)
@@ -77,7 +77,7 @@ func TestTheMemoryReadsOnlyWhatOthersWrite(t *testing.T) {
 func TestASecondWriterIsSeenBesideKinds(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		past := podOn(t, fake.Start(t, kfake.SeedTopics(1, Topic, ownTopic)))
-		r := podOn(t, past.Broker, store, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true}), filling)
+		r := podOn(t, past.Broker, store, Ruled(idtable.Rule{Parts: "json:id", KeepsConflicts: true}))
 		awaitWhole(t, r)
 		emit(r.Dial(t), "a1:paid b1:paid")
 		emit(past.Direct(t), "a1:refunded")

@@ -21,11 +21,11 @@ func TestAShortenedWindowIsNoAllClear(t *testing.T) {
 		t.Run(window.String(), func(t *testing.T) {
 			t.Parallel()
 			server := redis.Start(t)
-			first := NewRig(t, Sharing(t, server), filling, Ruled(idtable.Rule{Parts: "json:id", Window: time.Hour}))
+			first := NewRig(t, Sharing(t, server), Ruled(idtable.Rule{Parts: "json:id", Window: time.Hour}))
 			pay(first, t, "a11")
 			awaitWhole(t, first)
 			first.Shutdown(t.Context())
-			next := podOn(t, first.Broker, Sharing(t, server), filling, Ruled(idtable.Rule{Parts: "json:id", Window: window}))
+			next := podOn(t, first.Broker, Sharing(t, server), Ruled(idtable.Rule{Parts: "json:id", Window: window}))
 			awaitWhole(t, next)
 			if warns {
 				next.Logged(t, warning)

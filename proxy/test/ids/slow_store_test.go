@@ -89,7 +89,7 @@ func TestASlowStoreGetsOneReader(t *testing.T) {
 	fetches := countFetches(before.Broker)
 	var pods []*Rig
 	for range 2 {
-		pods = append(pods, podOn(t, before.Broker, Sharing(t, &redis.Server{Addr: way.Addr}), filling))
+		pods = append(pods, podOn(t, before.Broker, Sharing(t, &redis.Server{Addr: way.Addr})))
 	}
 	for _, pod := range pods {
 		awaitWhole(t, pod)

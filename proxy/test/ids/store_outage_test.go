@@ -190,8 +190,9 @@ func TestEachCallWaitsForTheStore(t *testing.T) {
 				precaution = withPrecaution("off") // she lacks DESCRIBE_CONFIGS, too
 				login.User, login.Password = "alice", sasl.FixedSecret("apple")
 			}
-			other := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, server), precaution)
-			r := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, way.Server), Patient, precaution)
+			// Without READ, the repeat of a pending id can't be compared. To keep it would need rights on a further topic.
+			other := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, server), precaution, droppingConflicts, NotFilling)
+			r := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, way.Server), Patient, precaution, droppingConflicts, NotFilling)
 			Expect(t, "the stored id", other.Dial(t).Produce(rows("k=a#1"))[0].Code, 0)
 			broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
 			Expect(t, "the pending id", other.Dial(t).Produce(rows("k=b#2"))[0].Code, InDoubt)
@@ -280,7 +281,7 @@ func TestTheWaitForTheStoreIncludesFilling(t *testing.T) {
 	t.Parallel()
 	before, server := NewRig(t), redis.Start(t)
 	stored(t, before, manyIDs(0, 1))
-	r := podOn(t, before.Broker, Sharing(t, server), filling, func(c *proxy.Config) { c.GiveUp = 5 * time.Second })
+	r := podOn(t, before.Broker, Sharing(t, server), func(c *proxy.Config) { c.GiveUp = 5 * time.Second })
 	awaitWhole(t, r)
 	held, release := r.HoldOne(kmsg.Fetch)
 	defer release()

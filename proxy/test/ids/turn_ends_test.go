@@ -88,6 +88,7 @@ func TestTurnEndsWhenItsTopicIsNotConfirmed(t *testing.T) {
 func TestTurnEndsAfterWaitingForTheOwner(t *testing.T) {
 	t.Parallel()
 	withEachStore(t, func(t *testing.T, r lettersRig, _ *Rig) {
+		awaitWhole(t, r.Rig) // after a wait for the filler, either partition could go first
 		r.scriptWrites(wire.InvalidRecord)
 		got := r.Dial(t).Produce(ProduceRequest(9, 1, messages(0, "a", "1"), messages(1, "b", "1")))
 		Expect(t, "codes", []int16{got[0].Code, got[1].Code}, []int16{wire.InvalidRecord, 0})

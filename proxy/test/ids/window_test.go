@@ -80,7 +80,7 @@ func TestWindowOfEachRule(t *testing.T) {
 	broker, dir := twoTopics(t), t.TempDir()
 	start := func() *Rig {
 		dir = copyOfState(t, dir)
-		return NewRigBefore(t, broker, broker.ListenAddrs(), Ruled(quietRule, busyRule), func(c *proxy.Config) {
+		return NewRigBefore(t, broker, broker.ListenAddrs(), NotFilling, Ruled(quietRule, busyRule), func(c *proxy.Config) {
 			c.IDs.Bytes, c.IDs.Journal.Dir, c.IDs.Journal.Log = 10*ids.IDBytes, dir, zap.NewNop()
 		})
 	}
@@ -130,7 +130,7 @@ func TestRebuildReadsTheWindowOfEachRule(t *testing.T) {
 func TestWindowsInTheStore(t *testing.T) {
 	t.Parallel()
 	server, broker := redis.Start(t), twoTopics(t)
-	r := NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server), Ruled(quietRule, busyRule, idtable.Rule{Parts: "json:id", Window: 24 * time.Hour, RejectConflicts: true}))
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server), NotFilling, Ruled(quietRule, busyRule, idtable.Rule{Parts: "json:id", Window: 24 * time.Hour, RejectConflicts: true}))
 	stores(r, t, "quiet", "a", 0)
 	stores(r, t, "busy", "a", 0)
 	Expect(t, "exact", persist(r, t, Valued{Words: "a=1"}), 0)

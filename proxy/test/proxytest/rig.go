@@ -93,6 +93,7 @@ func StartRig(t *testing.T, up upstream.Config, broker *kfake.Cluster, change ..
 		MaxFrame: 1 << 20, MemoryBudget: 4 << 20, FrameTimeout: patience, GiveUp: patience,
 		Idle: time.Minute, CacheBytes: 1 << 20, RaiseAcks: true, Stamp: true, InDoubtTTL: time.Minute, Log: log,
 	}
+	cfg.IDs.Rebuild = true
 	for _, c := range change {
 		c(&cfg)
 	}
