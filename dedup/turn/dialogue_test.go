@@ -214,7 +214,7 @@ func (p *player) finish(step Step) {
 		p.end("avoids the slot")
 	case Split:
 		p.end(fmt.Sprint("is split after part ", step.Parts))
-	case Refuse:
+	case ConfirmAndReject:
 		p.turn.GiveUp()
 		p.end(fmt.Sprint("is refused for ", p.wordsAt(p.verdict.Refusal.Records)))
 	case Reject:

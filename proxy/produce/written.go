@@ -23,7 +23,7 @@ type owner struct{ *Pipeline }
 func (s owner) Stamped(part *writer.Part)   { s.stamping.Stamped(part) }
 func (s owner) Unstamped(part *writer.Part) { s.stamping.Unstamped(part) }
 
-func (s owner) Completed(part *writer.Part) { s.idfilter.FinishCompleted(part) }
+func (s owner) Completed(part *writer.Part) { s.idfilter.FinishStoredLate(part) }
 func (s owner) Filter(jobs []*writer.Job)   { s.idfilter.Filter(jobs) }
 
 func (s owner) Done(part *writer.Part) {

@@ -92,10 +92,10 @@ func (j *job) blameCodec(a wire.PartitionResponse) bool {
 	})
 }
 
-// refuseFinally passes on a broker's error that clients don't retry, and that blames neither the records nor the topic. No retry
+// passOnFinalError passes on a broker's error that clients don't retry, and that blames neither the records nor the topic. No retry
 // can be overtaken, so the partition's later parts go on. If the batch is surely not stored, refuseRecords takes over, and may
 // halve the job: a smaller batch may pass. Otherwise all the job's parts get the error.
-func (j *job) refuseFinally(a wire.PartitionResponse) {
+func (j *job) passOnFinalError(a wire.PartitionResponse) {
 	if j.latestWrite.Outcome == core.NotStored {
 		j.refuseRecords(a)
 		return
@@ -136,7 +136,7 @@ func (j *job) handleFailure(err error) *wire.PartitionResponse {
 		j.writeUnchecked(isAppended)
 		return nil
 	case err == errWriteFailed && m.BelongsToBatch() && !j.latestWrite.AllFailed:
-		j.refuseFinally(a)
+		j.passOnFinalError(a)
 		return nil
 	}
 	for _, part := range j.w.Parts {

@@ -47,7 +47,7 @@ func (j *job) awaitIDs() error {
 			break
 		}
 		if j.prefersError() && hold.EndsFillingWait(j.held(), j.cfg.IDs.Lookups.Outage(), wait.ForLost) {
-			j.keepBacklogBehind()
+			j.failBacklog()
 			return errLateForIDs
 		}
 		if wait.ForLost && !isStalled {

@@ -54,7 +54,7 @@ func (j *job) awaitReturn() bool {
 		case hold.TryAgain:
 			return true
 		case hold.Fail:
-			j.keepBacklogBehind()
+			j.failBacklog()
 			return false
 		}
 		if !j.sleep(pause) {
@@ -63,10 +63,10 @@ func (j *job) awaitReturn() bool {
 	}
 }
 
-// keepBacklogBehind keeps a client's later requests from overtaking a job that fails after a long wait. If the store came back
+// failBacklog keeps a client's later requests from overtaking a job that fails after a long wait. If the store came back
 // now, they would be stored before the job's retry. So the partition's later batches get the same error (Seal), and the
 // connection ends. It does nothing if no request has followed, or if the client is idempotent: sequence numbers keep its order.
-func (j *job) keepBacklogBehind() {
+func (j *job) failBacklog() {
 	if hold.EndsConnection(j.held(), j.cfg.IDs.Lookups.Outage()) && j.w.Seal() {
 		j.client.Conn.StopReading()
 	}
@@ -90,10 +90,10 @@ var errLateForIDs = errors.New("the ids that may have been lost are not read yet
 // errEarlierBatchRefused is the error of a batch without ids that must not overtake a refused batch.
 var errEarlierBatchRefused = errors.New("earlier records with ids were refused, since the store is down")
 
-// mustRefuseBehind reports whether a batch without ids must be refused, although it needs no store. That is so if the
+// wouldOvertakeRefused reports whether a batch without ids must be refused, although it needs no store. That is so if the
 // connection's last batch with ids was refused, and the store is still down or full. Otherwise a tombstone could overtake the
 // retry of an older value, and that value would undo it.
-func (s *Step) mustRefuseBehind() bool {
+func (s *Step) wouldOvertakeRefused() bool {
 	if !s.wasRefused.Load() {
 		return false
 	}

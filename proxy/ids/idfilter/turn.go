@@ -100,7 +100,7 @@ func (t *jobTurn) finish(step turn.Step) (isJobOver bool, err error) {
 	case turn.Reject:
 		t.rejectConflicts(step.Records, ", or its original can't be read any more (conflict=reject)")
 		return true, nil
-	case turn.Refuse:
+	case turn.ConfirmAndReject:
 		return t.confirmAndReject()
 	case turn.AwaitOwner:
 		return false, t.awaitOwner()
@@ -190,7 +190,7 @@ func (t *jobTurn) Stored() []bool { return t.cfg.IDs.StoredRecords(t.batch) }
 
 // MayHaveLost reports whether Kafka may have lost messages whose ids the store still has. A skipped repeat may then be the only
 // copy of its message, so it can need a dead letter.
-func (t *jobTurn) MayHaveLost() bool { return t.cfg.IDs.MayHaveLost(t.batch) }
+func (t *jobTurn) MayHaveLost() bool { return t.cfg.IDs.KafkaMayHaveLost(t.batch) }
 
 // HasOlderOwner reports whether an older job of this connection is about to fill the verdict's slot. This job then waits for it,
 // which saves a write and a read.

@@ -67,9 +67,9 @@ func (rep *Reporter) LogRejection(topic string, count int, why string) {
 	}
 }
 
-// CountForwarded counts the records that are stored without a check of their ids because the shared store is down, and warns
+// CountStoreDown counts the records that are stored without a check of their ids because the shared store is down, and warns
 // for their topics. round has the batches that were looked up together, and count is the number of such records in all.
-func (rep *Reporter) CountForwarded(round []*idtable.Batch, count int) {
+func (rep *Reporter) CountStoreDown(round []*idtable.Batch, count int) {
 	if count == 0 {
 		return
 	}

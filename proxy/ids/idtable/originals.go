@@ -58,9 +58,9 @@ func (table *Table) IsClaimOver(b *Batch) bool {
 	return b.Verdict.Claim.Over()
 }
 
-// Refuses returns the conflicts for which conflict=reject would refuse a batch, or nil. They must be known before replays are
-// chosen, or one could be stored as a replay. Unlike a verdict, it claims nothing. The batch's ids must be looked up.
-func (table *Table) Refuses(b *Batch) *ids.Refusal {
+// ConflictsToReject returns the conflicts for which conflict=reject would refuse a batch, or nil. They must be known before
+// replays are chosen, or one could be stored as a replay. Unlike a verdict, it claims nothing. The batch's ids must be looked up.
+func (table *Table) ConflictsToReject(b *Batch) *ids.Refusal {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	return b.Known.Refuses(b.Records)

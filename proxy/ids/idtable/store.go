@@ -157,10 +157,10 @@ type status interface {
 type refills interface {
 	// fillingConfig returns the filler's settings, without the rules.
 	fillingConfig() filling.Config
-	// isFilled reports whether this store wants a topic's ids read from Kafka, as far as the topic's rule tells.
-	isFilled(t *filling.Topic) bool
-	// takesLastValues reports whether the store also wants the ids of a topic on which only a record key's last value counts.
-	takesLastValues() bool
+	// wantsIDsOf reports whether this store wants a topic's ids read from Kafka, as far as the topic's rule tells.
+	wantsIDsOf(t *filling.Topic) bool
+	// readsCompactedTopics reports whether the store also wants the ids of a topic on which only a record key's last value counts.
+	readsCompactedTopics() bool
 	// followClock has topics read again whose ids were forgotten while the clock was ahead. Each sweep calls it, under the lock.
 	followClock(now int64)
 }

@@ -97,7 +97,7 @@ func (s *sharedStore) identify(id *records.Identity) { id.Shared = true }
 
 // beginTurn notes which records have no id, before the verdict may make up ids for them. NextTurn can then remove these synthetic
 // ids, which must never reach a lookup.
-func (s *sharedStore) beginTurn(b *Batch) { b.withoutDigest.note(b) }
+func (s *sharedStore) beginTurn(b *Batch) { b.withoutOwnID.note(b) }
 
 // NextTurn prepares a batch for a further turn. If the next record is pending in a slot already, the batch keeps its lookup. With
 // a new claim in each turn, the records might never come together in one slot. But isStale always asks for a new lookup, since
@@ -106,7 +106,7 @@ func (s *sharedStore) NextTurn(b *Batch, isStale bool) {
 	s.table.mu.Lock()
 	s.table.replayRaced(b) // a value that another batch has stored too early is stored again
 	s.table.mu.Unlock()
-	b.withoutDigest.removeSyntheticIDs(s.table, b)
+	b.withoutOwnID.removeSyntheticIDs(s.table, b)
 	b.LookedUp = !isStale && b.canSkipLookup()
 }
 

@@ -48,7 +48,9 @@ func TestTogetherIsAsOneAfterTheOther(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		var saved int32
 		for seed := range uint64(6) {
-			reject := func(c *proxy.Config) { c.IDs.Rules[0].RejectConflicts, c.IDs.Rules[0].KeepsConflicts = seed%3 == 0, seed%3 == 1 }
+			reject := func(c *proxy.Config) {
+				c.IDs.Rules[0].RejectConflicts, c.IDs.Rules[0].KeepsConflicts = seed%3 == 0, seed%3 == 1
+			}
 			var results [2]string
 			for way := range results {
 				r := NewStrictRig(t, []int{200, 2000}[seed/3], store, reject)
