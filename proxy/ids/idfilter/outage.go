@@ -26,7 +26,7 @@ func (j *job) outlastOutage(failure error) error {
 	}
 	// With acks=0 or IDEMPOTENCY_STORE_DOWN=forward, the user has chosen not to wait. A full memory may stay so for hours.
 	if isFull || j.usesAcks0() || j.cfg.IDs.Forward || !j.awaitReturn() {
-		j.wasRefused.Store(true) // batches without ids must not overtake this one (mustRefuseBehind)
+		j.wasRefused.Store(true) // batches without ids must not overtake this one (wouldOvertakeRefused)
 		return failure
 	}
 	// The store may have lost its claims, and other Oncegates may have stored the ids meanwhile. So they are looked up again.
