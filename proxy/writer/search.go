@@ -12,6 +12,7 @@ import (
 
 	"github.com/oncegate/oncegate/dedup/resolver"
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy/report/notices"
@@ -78,7 +79,7 @@ func (s *Set) search(w *Writer, l *link) {
 	for _, b := range w.core.Unsettled() {
 		at := slices.IndexFunc(w.core.Parts(), func(p core.Part[*Part]) bool { return p.Stamp == b.Stamp })
 		p := w.core.Parts()[at].Part
-		made := time.UnixMilli(min(p.header.BaseTimestamp, time.Now().UnixMilli()))
+		made := time.UnixMilli(min(records.SearchTime(p.Batch), time.Now().UnixMilli()))
 		if p.Origin == core.Refill || p.Origin == core.Inherited {
 			made = time.UnixMilli(min(p.FirstTimestamp, made.UnixMilli()))
 		}

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/emulate"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 )
 
 // Config holds the settings of an Emulator.
@@ -127,12 +128,13 @@ func (e *Emulator) Left(producerID int64, topic string, index int32, timestamp i
 
 // since returns the earliest timestamp that a stored copy of a batch may have.
 func (e *Emulator) since(c *checked) time.Time {
+	made := records.SearchTime(c.records)
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if old, ok := e.earlier[leftSlot{c.batch.ProducerID, c.at}]; ok && old < c.header.BaseTimestamp {
-		return time.UnixMilli(old)
+	if old, ok := e.earlier[leftSlot{c.batch.ProducerID, c.at}]; ok {
+		made = min(made, old)
 	}
-	return time.UnixMilli(c.header.BaseTimestamp)
+	return time.UnixMilli(made)
 }
 
 // idleTime returns how long a partition with this number of producers remembers an idle producer. If the

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 )
 
 // A log does not say when a record was stored, and its timestamp may have been in the future then, or far in the past. So
@@ -38,4 +40,20 @@ func (b *Batch) Dated(now int64, compression string) ([]byte, error) {
 func (b *Batch) Date() (at int64, isDated bool) {
 	isAtBase := func(r record) bool { return r.timestampDelta == 0 }
 	return b.header.BaseTimestamp, b.header.BaseTimestamp > 0 && !b.header.HasDeleteHorizon() && !slices.ContainsFunc(b.records, isAtBase)
+}
+
+// SearchTime returns a timestamp from which Kafka's search by time reaches a batch. That is its base timestamp, unless it is a
+// date later than all records: Kafka indexes only the records' own timestamps.
+func SearchTime(raw []byte) int64 {
+	h, _ := wire.PeekBatch(raw)
+	if h.BaseTimestamp <= h.MaxTimestamp {
+		return h.BaseTimestamp
+	}
+	b, err := Open(raw) // older versions of sarama leave MaxTimestamp at −1, so only the records tell
+	if err != nil {
+		return h.MaxTimestamp
+	}
+	defer b.Release()
+	oldest, _ := b.Times()
+	return oldest
 }

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/oncegate/oncegate/dedup/stamp"
-	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/store/journal"
 )
 
@@ -111,8 +111,7 @@ func firstTimestamp(n *journal.Note) int64 {
 	if !n.InFlight() {
 		return n.Records()[0].Time
 	}
-	h, _ := wire.PeekBatch(n.Bytes())
-	return h.BaseTimestamp
+	return records.SearchTime(n.Bytes())
 }
 
 // restore sets the state of a copy from its note. It is the reverse of updateNote. The caller holds mu.

@@ -98,7 +98,7 @@ func (s *Step) findForgotten(p *step.Request, i int) (offset int64, ok bool, err
 // findInLog searches for a client's batch. It first looks for the whole batch, starting at the offset from.
 // Then it looks for a joined batch that contains it.
 func findInLog(ctx context.Context, log kafkalog.Log, h *wire.BatchHeader, raw []byte, from int64) (offset int64, ok bool, err error) {
-	made := time.UnixMilli(h.BaseTimestamp)
+	made := time.UnixMilli(records.SearchTime(raw))
 	found, err := log.Find(ctx, kafkalog.Search{ProducerID: h.ProducerID, Epoch: h.ProducerEpoch, BaseSequence: h.BaseSequence, From: from, Since: made, Likely: made})
 	at := 0
 	if found.Batch == nil && err == nil {
