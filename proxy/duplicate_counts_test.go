@@ -311,7 +311,7 @@ func TestIDsFromBeforeTheStartAreMissed(t *testing.T) {
 		write(first.Dial(t), Plain(0, values, Recent))
 	}
 	Expect(t, "notices of the first process", first.Notices(), []proxy.Notice{})
-	next := NewRigBefore(t, first.Broker, first.Broker.ListenAddrs(), ByContent)
+	next := NewRigBefore(t, first.Broker, first.Broker.ListenAddrs(), ByContent, NotFilling)
 	next.WatchEarlierIDs()
 	write(next.Dial(t), Plain(0, "c", Recent))
 	next.Logged(t, notice.IDsFromBefore.Text)

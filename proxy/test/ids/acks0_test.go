@@ -118,7 +118,7 @@ func TestTroubleWithoutAnswers(t *testing.T) {
 // A batch has to pass after all. What is known to be stored is still left out, unless it would need a dead letter.
 func TestKnownIDsDoNotPassWithoutAnswers(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, ByHeader, droppingConflicts)
+	r := NewRig(t, ByHeader, DroppingConflicts)
 	c := r.Dial(t)
 	tell(c, "a")
 	c.CaughtUp()

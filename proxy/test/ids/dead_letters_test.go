@@ -35,9 +35,6 @@ var forEver = map[string]*string{"retention.ms": new("-1")}
 
 func keepingConflicts(c *proxy.Config) { c.IDs.Rules[0].KeepsConflicts = true }
 
-// droppingConflicts is conflict=drop.
-func droppingConflicts(c *proxy.Config) { c.IDs.Rules[0].KeepsConflicts = false }
-
 // keepers has both ways to keep a conflict, by their topics.
 var keepers = map[string]func(*proxy.Config){deadTopic: withDeadLetters, ownTopic: keepingConflicts}
 

@@ -167,7 +167,7 @@ func TestLookupNoticesAStoreThatIsEmptiedOrDown(t *testing.T) {
 func TestLookupDoesNotGuessWithoutTheOriginal(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	first := NewRig(t, Sharing(t, server), droppingConflicts)
+	first := NewRig(t, Sharing(t, server), DroppingConflicts)
 	write(t, first, "k=1#a")
 	second := podOn(t, first.Broker, Sharing(t, server))
 	first.Broker.DeleteRecords(Topic, 0, 1)

@@ -16,7 +16,7 @@ import (
 func newTopicRig(t *testing.T, policy string, store func(*proxy.Config)) *Rig {
 	t.Helper()
 	broker := fake.Start(t)
-	r := NewRigBefore(t, broker, broker.ListenAddrs(), ByHeader, store, NotFilling)
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), ByHeader, NotFilling, store)
 	_, err := kadm.NewClient(r.Client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &policy}, Topic)
 	Expect(t, "creating the topic", err, nil)
 	return r

@@ -63,7 +63,7 @@ func TestASecondWriterWhoseCopiesDiffer(t *testing.T) {
 func TestTheMemoryReadsOnlyWhatOthersWrite(t *testing.T) {
 	t.Parallel()
 	past := NewRig(t)
-	r := podOn(t, past.Broker, ByHeader, droppingConflicts)
+	r := podOn(t, past.Broker, ByHeader, DroppingConflicts)
 	awaitWhole(t, r)
 	Expect(t, "its own", stored(t, r, manyIDs(0, 20)), 20)
 	fetches := countFetches(past.Broker)

@@ -103,7 +103,7 @@ func TestJobRunsAgain(t *testing.T) {
 func TestOldRecordOutlivesALossOfTheStore(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	one := NewRig(t, Sharing(t, server), NotFilling)
+	one := NewRig(t, Sharing(t, server), NotFilling, DroppingConflicts) // so the id's entry has the short form, S
 	write(t, one, "k", "k=2#b", "k")
 	server.Await(t, "oncegate:mark:", "eval", "return table.concat(redis.call('KEYS', '*'))", 0)
 	// The news that the id is stored comes later. After the loss, it would leave nothing to restore.
@@ -113,7 +113,7 @@ func TestOldRecordOutlivesALossOfTheStore(t *testing.T) {
 	server.Await(t, "S", "eval", firstLetters, 0)
 	server.Do(t, "flushall")
 	Eventually(t, "the id is restored", func() bool { return one.IDs.Stats().StoreLost > 0 })
-	write(t, beside(t, one, Sharing(t, server), NotFilling), "k=2#b")
+	write(t, beside(t, one, Sharing(t, server), NotFilling, DroppingConflicts), "k=2#b")
 	Expect(t, "the last value", lastValues(one, t)["k"], "2")
 }
 

@@ -191,8 +191,8 @@ func TestEachCallWaitsForTheStore(t *testing.T) {
 				login.User, login.Password = "alice", sasl.FixedSecret("apple")
 			}
 			// Without READ, the repeat of a pending id can't be compared. To keep it would need rights on a further topic.
-			other := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, server), precaution, droppingConflicts, NotFilling)
-			r := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, way.Server), Patient, precaution, droppingConflicts, NotFilling)
+			other := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, server), precaution, DroppingConflicts, NotFilling)
+			r := NewRigAs(t, login, broker, broker.ListenAddrs(), Sharing(t, way.Server), Patient, precaution, DroppingConflicts, NotFilling)
 			Expect(t, "the stored id", other.Dial(t).Produce(rows("k=a#1"))[0].Code, 0)
 			broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
 			Expect(t, "the pending id", other.Dial(t).Produce(rows("k=b#2"))[0].Code, InDoubt)

@@ -28,7 +28,7 @@ func TestALaterPartFillsTheSlotBeforeAKill(t *testing.T) {
 // Too few replicas are left for a joined batch with acks=0, and some of its records are known. The others are stored unchecked.
 func TestUncheckedPartsLackWhatIsStored(t *testing.T) {
 	t.Parallel()
-	r := NewStrictRig(t, 1<<20)
+	r := NewStrictRig(t, 1<<20, DroppingConflicts)
 	c := r.Dial(t)
 	c.Produce(Singles(-1, -1, "a")[0])
 	RefuseOnce(r, wire.NotEnoughReplicas)

@@ -167,7 +167,7 @@ func TestTheLimitOfSizeIsLearnt(t *testing.T) {
 // The same id waits for two partitions. Nobody gets an error for that.
 func TestAnIDWaitsForTwoPartitions(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		r := NewStrictRig(t, 1<<20, store)
+		r := NewStrictRig(t, 1<<20, store, NotFilling) // after a wait for the filler, either partition could go first
 		var all []*kmsg.ProduceRequest
 		for i, word := range []string{"a", "b", "bc", "ad"} {
 			all = append(all, ProduceRequest(9, 1, Lettered(int32(i%2), word)))
