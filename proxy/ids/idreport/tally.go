@@ -73,7 +73,8 @@ func (rep *Reporter) addTally(t *tally) {
 	}
 }
 
-// TopicOf returns the name of a batch's topic. It allocates nothing if the topic is known.
+// TopicOf returns the name of a batch's topic, for counts and notices, or "" if only its id is known. It prefers the string that
+// the client's table of topics has, since a copy of the request's bytes would be allocated for each batch.
 func (rep *Reporter) TopicOf(part *wire.ProducePartition) string {
 	if name := rep.client.Topics.NameOf(rep.client.Topics.Known(part.Topic, part.TopicID)); name != "" {
 		return name
@@ -142,8 +143,8 @@ func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 		newlyStored := rep.noteCountedIn(v.Claim.Slot, len(v.Write))
 		countedBefore := len(v.Write) - newlyStored // another batch has filled the slot with these, so they are repeats here
 		for _, i := range v.Write {
-			hasID := batch.Records[i].ID != (ids.ID{})
-			if countedBefore > 0 && hasID {
+			canBeRepeat := batch.Records[i].ID != (ids.ID{})
+			if countedBefore > 0 && canBeRepeat {
 				countedBefore--
 				t.repeat(table.RepeatOf(batch, i))
 			} else {
@@ -162,7 +163,7 @@ func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 		}
 		t.repeat(r)
 	}
-	// Only for the records that were not sent. CountLastTurn deals with the others.
+	// The client's counts get only the repeats that were not sent. CountLastTurn adds those that were.
 	rep.countRepeats(batch, t.LeftOut-written.LeftOut, t.Conflicts-written.Conflicts)
 	rep.addTally(&t)
 }
@@ -202,8 +203,8 @@ func (rep *Reporter) countRepeats(batch *idtable.Batch, repeats, conflicts uint6
 }
 
 // countInOlderSlot counts the records that a turn has written into an older slot, or has found there, as duplicates of their
-// client. They count as stopped if the slot was full before, and the client has no producer id. Otherwise they count as unsure:
-// an idempotent producer may have used the same sequence numbers, which Kafka recognises by itself.
+// client. They count as stopped if the slot was full before, and the client has no producer id. Otherwise they are unsure: the
+// first copy may never have landed, or Kafka alone may have known the retry by its sequence numbers.
 func (rep *Reporter) countInOlderSlot(batch *idtable.Batch, records uint64, foundFull bool) {
 	isIdempotent := batch.Producer.ID >= 0
 	switch {
@@ -215,9 +216,9 @@ func (rep *Reporter) countInOlderSlot(batch *idtable.Batch, records uint64, foun
 	}
 }
 
-// CountLastTurn counts the records of a batch's last turn as duplicates of their client, if they went into an older slot. If the
-// writer has sent them more than once (resent), it counts nothing, since package produce does that (countResent). foundFull says
-// that the slot was full before this turn's write.
+// CountLastTurn follows CountAcknowledged if the last turn has written. Records that went into an older slot count as stored
+// there, yet their client has sent them twice, so they count as its duplicates here. If the writer has sent them more than once
+// (resent), package produce does that instead (countResent). foundFull says that the slot was full before this turn's write.
 func (rep *Reporter) CountLastTurn(batch *idtable.Batch, resent, foundFull bool) {
 	records := uint64(len(batch.Verdict.Write))
 	isOlderClaim := batch.Verdict.Claim != batch.NewClaim

@@ -130,8 +130,8 @@ func (m *memoryStore) barrierOf(b *Batch, recordKey uint64) replay.Barrier {
 	return barrier
 }
 
-// saveBarriers writes the changed barriers to the journal, so that they outlive a restart. After closings, it also adds them to
-// the ids in memory, since Table.barriers has limited room. The changes are all openings or all closings. The lock is held.
+// saveBarriers writes the changed barriers to the journal, so that they outlive a restart. This process finds an open barrier in
+// Table.barriers. That has limited room, so closings are also added to the ids in memory. The lock is held.
 func (m *memoryStore) saveBarriers(b *Batch, changes []replay.Change) {
 	table := m.table
 	var all []ids.Stored
@@ -153,7 +153,8 @@ func (m *memoryStore) saveBarriers(b *Batch, changes []replay.Change) {
 		}
 	}
 	m.registerTopic(b.TopicID, b)
-	for i := 0; i < len(all) && changes[0].Closes; i++ { // openings go only to the journal
+	areClosings := changes[0].Closes // one call has only openings, or only closings
+	for i := 0; areClosings && i < len(all); i++ {
 		table.enforced.Add(b.TopicID, all[i].ID, all[i].Place)
 	}
 	if table.journal != nil {
@@ -197,7 +198,9 @@ func (s *sharedStore) readBarriers(ctx context.Context, all []*Batch, beginWait 
 			if r.State != replay.New {
 				ask(b, r.RecordKey)
 			}
-			if r.IsRetriedTombstone() { // it also needs the barrier of its producer's own replays
+			// A producer retries "set k, delete k". If "set k" was stored again, the tombstone must follow it. Only the
+			// producer's own barrier for k shows that, since the tombstone itself opens the usual one.
+			if r.IsRetriedTombstone() {
 				ask(b, replay.RewritesKey(r.RecordKey, b.Producer.ID))
 			}
 		}
