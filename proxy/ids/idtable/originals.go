@@ -8,7 +8,7 @@ import (
 // This file helps to compare a repeat with its "original", the stored record that has the same id.
 //
 // An id's entry in the store has the digests of the rule that has stored it. A batch under another rule can't use them, so it
-// reads the original from Kafka. Only its own table, Batch.Known, learns the new digests. A shared store keeps its entry, since
+// reads the original from Kafka. Only the ids in Batch.Known get the new digests. A shared store keeps its entry, since
 // the other rule may still be running.
 
 // storedCopy identifies an original by its fingerprint, and by the place that its id's entry names.
@@ -19,15 +19,15 @@ type storedCopy struct {
 }
 
 // MissingOriginals returns the originals that the caller must read from Kafka, since their entries have another rule's digests.
-// Without them, a repeat can't be told from a conflict.
+// Without them, a repeat can't be told from a conflict. It also changes b.Known, which gets the digests of those read so far.
 func (table *Table) MissingOriginals(b *Batch) []originals.Original {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	return b.redigest()
 }
 
-// redigest makes the batch's repeats comparable. Where an id has another rule's digests, it gives the batch's table those of the
-// original, if that was read from Kafka. It returns the originals that must still be looked for. The lock is held.
+// redigest replaces another rule's digests in b.Known with those of the originals read so far, so that repeats can be compared.
+// It returns the originals that nobody has searched for yet, and not those that a search has missed. The lock is held.
 func (b *Batch) redigest() (missing []originals.Original) {
 	b.Known.Redigest(b.Records, func(r *ids.Record, entry ids.Place) (uint16, ids.LongSum, bool) {
 		o, wasSought := b.originals[storedCopy{r.Fingerprint, entry.Partition, entry.Offset}]
@@ -50,8 +50,8 @@ func (b *Batch) NoteOriginals(missing, results []originals.Original) {
 	}
 }
 
-// IsClaimOver reports whether it is known what the verdict's slot holds. A batch that conflicts with ids pending there can then
-// stop waiting for the log to show them. It locks, since another batch may end the claim.
+// IsClaimOver reports whether it is known what the verdict's slot holds, so that its ids are no longer pending. A batch that
+// conflicts with them asks this while it watches the log, where a write that Kafka has refused would never show.
 func (table *Table) IsClaimOver(b *Batch) bool {
 	table.mu.Lock()
 	defer table.mu.Unlock()
@@ -66,8 +66,8 @@ func (table *Table) ConflictsToReject(b *Batch) *ids.Refusal {
 	return b.Known.Refuses(b.Records)
 }
 
-// Copies returns the places of all stored records with an id, since a message may repeat any of them. It returns none with a
-// shared store, which keeps only one place for each id.
+// Copies returns the places of the stored records with an id. There can be several, as after a conflict was put back into the
+// topic, and a message may repeat any of them. It returns none with a shared store, which keeps only one place for each id.
 func (table *Table) Copies(id ids.ID) []ids.Place {
 	table.mu.Lock()
 	defer table.mu.Unlock()

@@ -35,8 +35,8 @@ func (table *Table) NewBatch(o Origin) *Batch {
 	b.Identity = table.Identity(o.Rule, o.TopicID)
 	// With Sequences, an idempotent client's records without an id get one from their sequence numbers, so retries are skipped.
 	b.Identity.Topic, b.Identity.Partition, b.Identity.Sequences = o.Topic, o.Producer.Partition, true
-	table.claims.identify(&b.Identity)
-	// If the client logs in itself, Oncegate has no user, so it can't keep a conflict in a letter or read its original. It then
+	table.claims.identify(&b.Identity) // notes whether the store is shared
+	// If the client logs in itself, Oncegate has no login with which to write a conflict's dead letter or read its original. It then
 	// refuses conflicts, as conflict=reject does, which needs neither. Not with acks=0: that client would not see the error.
 	mustRefuseConflicts := o.Rule.KeepsOnlyConflicts() && !o.Acks0 && o.HasOwnLogin
 	if mustRefuseConflicts {
@@ -56,16 +56,16 @@ type Policy struct {
 func (table *Table) SetContent(b *Batch, got *Reading, policy Policy) {
 	decoded := got.Batch
 	if b.Rule.By == records.ByKey {
-		b.ValueDigests = decoded.Values(b.Identity.Scope)
+		b.ValueDigests = decoded.Values(b.Identity.Scope) // for CountOtherValues
 	}
 	b.Records = got.Records
 	b.OldestTimestamp, b.NewestTimestamp = decoded.Times()
 	if b.Rule == WithoutIDs { // this rule only skips an idempotent client's retries, which needs no more
 		return
 	}
-	// A value without an id is an old record only where the last value counts, or may count. Elsewhere it is an event of its own,
-	// however often it comes.
 	lastValueCounts := policy.IsCompacted || b.Rule.Precaution == PrecautionOn // the rule can ask for that on any topic
+	// Where the last value counts, or may, a resent value without an id can replace a newer one. So it needs a barrier, as a
+	// tombstone does. Elsewhere it is an event of its own.
 	b.ValuesAreOld = lastValueCounts || policy.IsUnknown
 	b.LastValueCounts = lastValueCounts && !b.Identity.OnCompacted // with compacted=enforce, no record key has two values
 	b.readRecordKeys(table, &got.Identified, decoded)
