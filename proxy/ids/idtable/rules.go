@@ -73,7 +73,8 @@ const (
 func (r *Rule) Identity(topic kafkaid.TopicID) records.Identity {
 	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
 	id.Compare, id.Exact, id.Comparison = r.Compare, r.RejectConflicts, r.Comparison()
-	// A rule that keeps conflicts must not miss one. With an empty Compare, only 16 bits are compared, and none after a restart.
+	// A rule that keeps conflicts must not miss one. With an empty Compare, an id keeps only 16 bits of its content's digest,
+	// and none after a restart. So the whole content is named.
 	if r.KeepsConflicts && r.Compare == "" {
 		id.Compare = identity.Content
 	}
@@ -81,7 +82,7 @@ func (r *Rule) Identity(topic kafkaid.TopicID) records.Identity {
 	return id
 }
 
-// Comparison returns what must be equal in a repeat.
+// Comparison returns what must be equal in a repeat. It tells a repeat from a conflict, and names that difference in messages.
 func (r *Rule) Comparison() identity.Comparison {
 	return identity.Comparison{Compare: r.Compare, Ignore: r.Ignore}
 }
@@ -123,8 +124,9 @@ func (r *Rule) identityDigest() uint64 {
 	return xxhash.Sum64String(fmt.Sprintf("%s%s %s", r.Name().Kind, r.Name().Rest, r.Deliveries))
 }
 
-// DependsOnPolicy reports whether the rule needs a topic's cleanup.policy to decide if a repeat is stored again. With an unknown
-// policy, skipping one may then leave a wrong last value. It is false if the user has set precaution= or compacted=enforce.
+// DependsOnPolicy reports whether the rule treats a compacted topic differently: there it stores some repeats again, so that a
+// record key ends with the value sent last. That can fail if the broker does not tell the topic's cleanup.policy, so callers
+// then warn or refuse. With precaution= or compacted=enforce, the user has decided, and the policy does not matter.
 func (r *Rule) DependsOnPolicy() bool { return r.Precaution == "" && !r.OnCompacted }
 
 // Enforced reports whether the rule skips repeats, and does not only count them. r may be nil, for a topic without a rule.
@@ -252,6 +254,6 @@ func (c *Config) checkDurable(all []Rule) error {
 // Rules returns the current rules.
 func (table *Table) Rules() *Rules { return table.rules.Load() }
 
-// RulesChanged reports whether the rules were ever replaced in this process. Only then must a retry be checked for an earlier
-// rule, which it keeps if its first attempt had it.
+// RulesChanged reports whether the rules were ever replaced in this process. An idempotent producer's retry keeps the rule of
+// its first attempt. Until the first change, that is the current rule, so callers need not search for an earlier one.
 func (table *Table) RulesChanged() bool { return table.rulesChanged.Load() }

@@ -36,20 +36,22 @@ type Stats struct {
 	MemoryFill      float64       // the same for the memory, without a shared store; 0 without Config.MostIDs
 }
 
-// Stats returns how many ids are known. It returns zeros if table is nil.
+// Stats returns the store's figures, for the metrics and the notices. It returns zeros if table is nil.
 func (table *Table) Stats() Stats {
 	if table == nil {
 		return Stats{}
 	}
 	filled, listed := table.filler.States()
-	stats := table.status.stats(filled, listed != nil)
+	areAllTopicsListed := listed != nil
+	stats := table.status.stats(filled, areAllTopicsListed)
 	stats.Rules = table.Rules().sum
-	stats.Rebuilding = slices.ContainsFunc(filled, func(t filling.State) bool { return t.Holds || t.AwaitsLost })
+	delaysOrFailsWrites := func(t filling.State) bool { return t.Holds || t.AwaitsLost }
+	stats.Rebuilding = slices.ContainsFunc(filled, delaysOrFailsWrites)
 	return stats
 }
 
-// SaveUnchecked records that records are written to a topic without a check of their ids. The store lacks these ids, so it must
-// no longer report that it has all ids of the topic's window.
+// SaveUnchecked records that a topic gets records without a check of their ids, such as those of a transaction. The store lacks
+// these ids, so it must no longer report that it has all ids of the topic's window.
 func (table *Table) SaveUnchecked(topicID kafkaid.TopicID) { table.status.saveUnchecked(topicID) }
 
 // stats returns the counters of the ids in memory, and of their journal.
@@ -70,15 +72,15 @@ func (m *memoryStore) stats([]filling.State, bool) Stats {
 	return stats
 }
 
-// saveUnchecked records that the memory lacks ids of a topic up to now.
+// saveUnchecked records that the memory lacks ids of a topic up to now, for checkedSince.
 func (m *memoryStore) saveUnchecked(topicID kafkaid.TopicID) {
 	m.table.mu.Lock()
 	defer m.table.mu.Unlock()
 	m.uncheckedAt.Put(topicID, time.Now().UnixMilli())
 }
 
-// checkedSince returns since when the memory has the id of every write to a batch's topic. Repeats of earlier writes may be
-// stored again. A write without a check moves that time on, and so does a forgotten id. It is now if the rule was removed.
+// checkedSince returns since when the memory has the id of every write to b's topic, for the status. A write without a check
+// moves that time on, and so does a forgotten id. It is now if the rule was removed.
 func (m *memoryStore) checkedSince(_ context.Context, b *Batch, _ *watchedTopic) int64 {
 	m.table.mu.Lock()
 	defer m.table.mu.Unlock()
@@ -105,15 +107,15 @@ func (m *memoryStore) ruleWholeSince(b *Batch) (since int64, isRuled bool) {
 // count returns how many ids a rule's share holds.
 func (m *memoryStore) count(share *ids.Share) int { return share.Len() }
 
-// completeSince returns 0, since the memory never loses its ids all at once. Each rule's share knows what it has lost.
+// completeSince returns 0, for "always": unlike a server, the memory is never wiped. Each share knows what it has forgotten.
 func (m *memoryStore) completeSince(int64) int64 { return 0 }
 
-// wholeSince returns since when a rule has all ids: the latest of own, the time of its share, and the times of its topics.
+// wholeSince returns since when a rule has all ids. own is that time for its share, and topics for each topic. The latest counts.
 func (m *memoryStore) wholeSince(own int64, topics []int64) int64 {
 	return slices.Max(append(topics, own))
 }
 
-// beforeNewRules does nothing. When the rules change, the shares keep their ids, and know what they have forgotten.
+// beforeNewRules does nothing. Each share knows what it has forgotten, so a longer window can't seem whole too early.
 func (m *memoryStore) beforeNewRules(int64) {}
 
 // startsWithin limits Stats.IsStarting, since a topic may never be read.
@@ -136,8 +138,9 @@ func (s *sharedStore) stats(filled []filling.State, isListed bool) Stats {
 	readBack := table.Window // how far back the reading has brought all ids
 	for _, t := range filled {
 		isRead = isRead && t.IsWhole
-		if age := time.Since(time.UnixMilli(t.LacksUntil)); age.Milliseconds() < t.Window {
-			readBack = min(readBack, age)
+		// Kafka may have deleted records of the window before they were read. Their ids are missing, up to LacksUntil.
+		if wholeFor := time.Since(time.UnixMilli(t.LacksUntil)); wholeFor.Milliseconds() < t.Window {
+			readBack = min(readBack, wholeFor)
 		}
 	}
 	if isRead {
@@ -150,17 +153,18 @@ func (s *sharedStore) stats(filled []filling.State, isListed bool) Stats {
 	return stats
 }
 
-// saveUnchecked records that the shared store lacks ids of a topic up to now.
+// saveUnchecked tells all Oncegates that the store lacks ids of a topic up to now; see checkedSince.
 func (s *sharedStore) saveUnchecked(topicID kafkaid.TopicID) { s.server.SaveUnchecked(topicID) }
 
-// checkedSince returns since when the shared store has the id of every write to a batch's topic, or the present if nobody knows.
+// checkedSince returns since when the server has the id of every write to b's topic, for the status, or now if nobody knows.
 //
-// The server keeps that time. This process sets it only after its first batch for the topic, since producers may bypass Oncegate
-// until then. While no batch comes, the server is asked less and less often, and t keeps its last answer.
+// It also starts that time on the server, but only once this process has had a batch for the topic: until then, producers may
+// bypass Oncegate. While the topic is idle, the server is asked less and less often, and t keeps its last answer.
 func (s *sharedStore) checkedSince(ctx context.Context, b *Batch, t *watchedTopic) int64 {
 	now := time.Now().UnixMilli()
 	epoch, isUp := redisstore.EpochOf(s.server)
-	if isUp && !t.hasBatch && !t.looks.IsDue(epoch.Number, t.terms.Window, now) {
+	isIdle := !t.hasBatch
+	if isUp && isIdle && !t.looks.IsDue(epoch.Number, t.terms.Window, now) {
 		return min(t.checkedSince, now)
 	}
 	t.looks.Note(epoch.Number, now)
@@ -180,7 +184,7 @@ func (s *sharedStore) checkedSince(ctx context.Context, b *Batch, t *watchedTopi
 // count returns −1, since the server does not tell how many ids one rule has.
 func (s *sharedStore) count(*ids.Share) int { return -1 }
 
-// completeSince returns since when the server has lost no id, or now if nobody knows.
+// completeSince returns since when the server has lost no data, or now if nobody knows. No rule is whole from before that.
 func (s *sharedStore) completeSince(now int64) int64 { return cmp.Or(s.server.Stats().Since, now) }
 
 // wholeSince returns since when a rule has all ids: the latest of its topics' times. own is that time as this process knows it.
@@ -192,8 +196,8 @@ func (s *sharedStore) wholeSince(own int64, topics []int64) int64 {
 	return slices.Max(topics)
 }
 
-// beforeNewRules keeps the status from claiming all ids of a window that has just grown. It notes for each rule that the server
-// has forgotten the ids older than the present window.
+// beforeNewRules notes for each rule that the server has forgotten the ids from before its old window. Say 1h grows to 24h: the
+// status must still say that only 1h is known.
 func (s *sharedStore) beforeNewRules(now int64) {
 	for _, share := range s.table.enforced.Shares() {
 		share.AddedSince(max(share.Whole(), now-share.Window))
