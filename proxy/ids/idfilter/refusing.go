@@ -18,8 +18,8 @@ const maxCountedFor = 10 * time.Second
 // refusing says since when Oncegate has been refusing a connection's batches. Step.mu guards it.
 type refusing struct{ since, last time.Time }
 
-// refusalCode returns the error code to send when Oncegate itself refuses a batch. That is usually code. But once an idempotent
-// client has got retriable refusals for maxCountedFor, it is LEADER_NOT_AVAILABLE, which librdkafka does not count as a retry.
+// refusalCode notes that Oncegate itself refuses a batch, and returns the error code to send. That is usually code. But once an
+// idempotent client has got retriable refusals for maxCountedFor, it is LEADER_NOT_AVAILABLE, which librdkafka does not count.
 func (s *Step) refusalCode(code int16, isIdempotent bool) int16 {
 	isCountedAsRetry := code == wire.RequestTimedOut || code == wire.NotEnoughReplicas
 	if !isIdempotent || !isCountedAsRetry {

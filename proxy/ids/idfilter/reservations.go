@@ -103,7 +103,7 @@ func (t *jobTurn) olderOwner() *job {
 func (t *jobTurn) awaitOwner() error {
 	batch := t.batch
 	if owner := t.olderOwner(); owner != nil { // it may have ended since the core has asked
-		t.w.LeaveRound() // or the owner's write could wait for this job
+		t.w.LeaveRound() // the jobs that began together write together, so the owner could wait for this one
 		select {
 		case <-owner.done:
 		case <-t.ctx.Done():
@@ -113,7 +113,7 @@ func (t *jobTurn) awaitOwner() error {
 			t.cfg.IDs.SettleByRecords(batch, owner.batch.Written(), filled.offset)
 		}
 	}
-	const isLookupStale = false
+	const isLookupStale = false // ids that are still pending need no new lookup
 	t.cfg.IDs.Lookups.NextTurn(batch, isLookupStale)
 	return nil
 }

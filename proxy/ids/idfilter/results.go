@@ -66,8 +66,8 @@ func (j *job) shares() iter.Seq2[int, share] {
 // prepareReceipts lets Oncegate recognise the retry of a value without an id, which only a receipt can. Before the job's last
 // write, it notes where each part's records will lie in the slot. If the client misses the response, the note becomes a receipt.
 //
-// It does nothing unless the batch writes such a value. But then each part that writes any record gets the note. Without one, the
-// retry of a part with a tombstone would be stored again, and the values after it, too.
+// It does nothing unless the batch writes such a value. But then each part that writes any record gets the note. Say a part is
+// "delete k". Without a receipt, its retry would be stored again, and so the values after it, too.
 func (t *jobTurn) prepareReceipts() {
 	batch, slot := t.batch, t.batch.Verdict.Claim.Slot
 	hasProducerID := batch.Producer.ID >= 0 // then its sequence numbers show a retry; a client with acks=0 never retries
@@ -87,7 +87,7 @@ func (t *jobTurn) prepareReceipts() {
 			}
 		}
 		sh.Stamp = core.Stamp{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: sequence.Add(slot.First, int32(sh.rank))}
-		sh.Before, sh.Near = int32(sh.rank), slot.From
+		sh.Before, sh.Near = int32(sh.rank), slot.From // the records before it in the slot; where a search begins
 		t.receipts.InSlot(sh.Part, written)
 		t.inSlot = append(t.inSlot, sh.Part)
 	}
@@ -107,7 +107,7 @@ func (j *job) withdrawReceipts() {
 func (t *jobTurn) acknowledge() {
 	table, batch := t.cfg.IDs, t.batch
 	table.Finish(batch)
-	isWritten := make([]bool, len(batch.Records))
+	isWritten := make([]bool, len(batch.Records)) // in any turn of this job; sh.write has only the last turn
 	copy(isWritten, t.ownRecords)
 	for _, i := range batch.Verdict.Write {
 		isWritten[i] = true
@@ -164,7 +164,7 @@ func (j *job) conflicts() (all []bool) {
 
 // repeatedSuccess builds the success for a part whose records were all stored before, from an offset on. No broker has answered
 // this part, so the log start offset and the log append time come from earlier responses. If one is missing, it asks the leader,
-// but only once in a turn. A field that stays unknown is −1.
+// but only once in a turn, and only if the client will see the response. A field that stays unknown is −1.
 func (t *jobTurn) repeatedSuccess(offset int64) wire.PartitionResponse {
 	a, at := step.Failure(wire.None), t.partition() // no error, and all fields unknown
 	a.Details = t.logFields.Details                 // the throttle time
@@ -184,7 +184,7 @@ func (t *jobTurn) repeatedSuccess(offset int64) wire.PartitionResponse {
 		return a
 	}
 	t.hasAskedLog = true
-	t.w.LeaveRound()
+	t.w.LeaveRound() // the jobs that began with this one need not wait for the leader's answer
 	log := (&kafkalog.ClientConn{Ask: t.w.Ask}).Reader(t.batch.Topic, at.Index)
 	if lacksStart {
 		if start, err := log.Start(t.ctx); err == nil {

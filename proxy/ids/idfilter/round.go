@@ -19,7 +19,7 @@ import (
 // To verify a topic is to ask the broker whether it still has the same topic id, and whether the user may write there.
 
 // Filter decides on the jobs of a round, which have the same leader, and writes their new records. It returns when all have
-// ended. After their shared lookup, the jobs run concurrently.
+// ended. Those that need not wait before their lookup share one, if they are several. Then all jobs run concurrently.
 func (s *Step) Filter(round []*writer.Job) {
 	var jobs []*job
 	for _, w := range round {
@@ -52,7 +52,7 @@ func filterJobs(jobs []*job, is func(*job) bool) []*job {
 }
 
 // openTurn gives the job a turn, unless it has got one with its round. It waits until the job may look its ids up, and does that
-// alone. It tries again if the store may have lacked some of the topic's ids when it answered, since repeats would count as new.
+// alone. It tries again if the store may have lost ids meanwhile, say in a restart, since repeats would count as new.
 func (j *job) openTurn() error {
 	for j.turn == nil {
 		if j.needsLookup() {
