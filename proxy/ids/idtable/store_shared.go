@@ -56,8 +56,8 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, beginWait BeginW
 		s.table.openEarly(b) // the barriers of its tombstones reach the server during the lookup
 		claims[i] = &redisstore.Batch{Records: b.recordsToClaim(), Slot: b.NewSlot, At: now, Window: s.table.WindowOf(b.Rule)}
 		claims[i].NeedsAnswer = !s.table.Forward // nothing is written after a failed claim, so it is withdrawn
-		claims[i].IsFilled = s.table.Rebuild     // ids that the server loses are read from Kafka, so a loss must show at once
-		claims[i].LeavesSummary = b.LacksRead    // a retry can't read the slot, so it needs Slots.WritesAllClaimed
+		claims[i].IsFilled = s.table.Rebuild     // lost ids are read back from Kafka, so the claim must reveal a loss
+		claims[i].LeavesSummary = b.LacksRead    // a retry can't read the slot, so it needs a digest of the claimed ids
 	}
 	err = s.server.Claim(ctx, claims)
 	isDown := err != nil
@@ -76,7 +76,8 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, beginWait BeginW
 		}
 		b.takeUnresolved(held, now)
 		b.hasRepeats = slices.ContainsFunc(held, func(h ids.Held) bool {
-			isPendingElsewhere := h.At != 0 && h.Slot != b.NewSlot
+			isClaimed := h.At != 0
+			isPendingElsewhere := isClaimed && h.Slot != b.NewSlot
 			return h.Stored || isPendingElsewhere
 		})
 		b.LookedUp = true
@@ -91,38 +92,41 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, beginWait BeginW
 	return unchecked, nil
 }
 
-// identify marks a batch's ids as meant for a shared store. That matters where ids come from sequence numbers: such a record is
-// then recognised only in a retry of the same batch, since no Oncegate knows all ids of a slot.
+// identify tells a new batch that the store is shared, before its ids are read. That matters if an idempotent client sends
+// records without ids: they get ids from their sequence numbers. The log does not show which of several equal records it holds,
+// so equal ones are then recognised only in a retry of the same batch.
 func (s *sharedStore) identify(id *records.Identity) { id.Shared = true }
 
 // beginTurn notes which records have no id, before the verdict may make up ids for them. NextTurn can then remove these synthetic
 // ids, which must never reach a lookup.
 func (s *sharedStore) beginTurn(b *Batch) { b.withoutOwnID.note(b) }
 
-// NextTurn prepares a batch for a further turn. If the next record is pending in a slot already, the batch keeps its lookup. With
-// a new claim in each turn, the records might never come together in one slot. But isStale always asks for a new lookup, since
-// other batches may have stored or freed the ids.
+// NextTurn prepares a batch for a further turn, and clears b.LookedUp if that needs a new lookup. It needs none if its next
+// record is pending in a slot already. Each lookup claims a new slot, which might scatter the records over ever more slots. But
+// isStale forces one: the batch has waited, so others may have stored or freed its ids.
 func (s *sharedStore) NextTurn(b *Batch, isStale bool) {
 	s.table.mu.Lock()
-	s.table.replayRaced(b) // a value that another batch has stored too early is stored again
+	s.table.replayRaced(b) // if another batch's "set k" has landed before our "delete k", ours is stored again
 	s.table.mu.Unlock()
 	b.withoutOwnID.removeSyntheticIDs(s.table, b)
 	b.LookedUp = !isStale && b.canSkipLookup()
 }
 
-// Reconsider decides whether a batch needs another lookup. The batch was to be refused for a conflict with pending ids, and has
-// now learnt what their slot holds. If these ids are free now, only a lookup can claim them. The batch needs none if its next
-// record is pending in a slot already, or if a conflict remains.
+// Reconsider clears b.LookedUp if the batch must claim ids that have become free. Say its id 7 was pending with other content, so
+// it was to be rejected. That slot has now turned out empty, and only a new lookup can claim 7. The batch keeps its lookup if its
+// next record is pending already, or if a conflict still rejects it.
 func (s *sharedStore) Reconsider(b *Batch) {
 	b.LookedUp = b.canSkipLookup() || b.Known.Refuses(b.Records) != nil
 }
 
-// Undo drops the batch's lookup, and frees the ids that it has claimed. Otherwise they would stay pending in an unused slot.
+// Undo drops a lookup before the batch waits for the store or for missing ids. It frees the claimed ids, which would otherwise
+// stay pending in an unused slot.
 func (s *sharedStore) Undo(ctx context.Context, b *Batch) {
 	s.release(ctx, b)
 	b.LookedUp = false
 }
 
+// Outage returns the server's last outage. Package hold decides by it whether a batch keeps waiting or fails.
 func (s *sharedStore) Outage() hold.Outage { return redisstore.OutageOf(s.server) }
 
 // AddWriter counts the batch as a writer of its verdict's slot, so that nobody frees ids that it may store. It reports whether
@@ -205,8 +209,8 @@ func (s *sharedStore) changeWriters(
 	return count.Result, err
 }
 
-// Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one. It frees the whole
-// claim in the batch's table, which has only the batch's own ids. The server keeps them pending until a second copy is stored.
+// Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one. Only b.Known takes the
+// slot for empty, and frees its ids. The server keeps them pending until a second copy is stored.
 func (s *sharedStore) Abandon(b *Batch) int {
 	b.noteUnresolvedSlot()
 	s.table.SettleByFingerprints(b, nil, unknownOffset)
@@ -225,10 +229,10 @@ func (s *sharedStore) CountFailedSearch(c *ids.Claim) bool {
 }
 
 // IsExpired reports whether the ids in the verdict's slot were claimed more than a window ago, so that the batch's records are
-// new messages. Such claims remain after a kill, since a client gets its success before the server is told.
+// new messages. Such claims remain after a kill, since a client gets its success before the server is told. Unless the user
+// relies on the window's end (Rule.EndsOnTime), no claim expires.
 //
-// A repeat that finds such an id within its window records it as stored, for another window. So the id counts for at most twice
-// the window. A claim never expires unless Rule.EndsOnTime says that the user relies on the window's end.
+// A repeat that comes just before the expiry makes the id stored, which starts its window anew. So it may last for two windows.
 func (s *sharedStore) IsExpired(b *Batch) bool {
 	return b.Rule.EndsOnTime() && time.Since(time.UnixMilli(b.Verdict.Claim.At)) > s.table.WindowOf(b.Rule)
 }

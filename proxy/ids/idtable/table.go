@@ -121,8 +121,8 @@ func New(cfg Config) (*Table, error) {
 	return table, nil
 }
 
-// makeTable makes the memory for the ids of enforced rules, with room for so many ids, and the core that decides on them. Each
-// rule gets a share of that memory, with its own window.
+// makeTable sets table.enforced, the memory for the ids of enforced rules, and table.core, which decides on them. Each rule gets
+// a share of that memory, with its own window. The store calls it when it opens, since it knows how many ids need room.
 func (table *Table) makeTable(room int) {
 	table.enforced = ids.NewMemory(room, table.startedAt)
 	table.room = room
@@ -143,8 +143,8 @@ func (table *Table) Close() {
 }
 
 // Sweep frees memory. It forgets the ids that are older than their window, and the producers that have sent nothing for idle
-// seconds. Once a minute, it also forgets old claims and old log ends. It reports a grown memory to OnGrowth.
-// at is the current time. now is the same time on the proxy's coarse clock, in seconds. table may be nil.
+// seconds. Once a minute, it also forgets old claims, and old notes of where partitions end. It reports a grown memory to
+// OnGrowth. at is the time for ids. now is that for producers: the proxy's coarse clock, in seconds. table may be nil.
 func (table *Table) Sweep(at time.Time, now, idle uint32) {
 	if table == nil {
 		return
@@ -152,7 +152,7 @@ func (table *Table) Sweep(at time.Time, now, idle uint32) {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	table.enforced.Sweep(at.UnixMilli())
-	table.refills.followClock(at.UnixMilli())
+	table.refills.followClock(at.UnixMilli()) // a clock that was ahead has ended ids too early; they are read again
 	if room := table.enforced.Room(); room > table.room && table.OnGrowth != nil {
 		table.room = room
 		table.OnGrowth(int64(room) * ids.LongSumIDBytes)

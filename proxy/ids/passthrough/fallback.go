@@ -59,9 +59,9 @@ func (f *Fallback) Run(ctx context.Context, l *Login, batch *idtable.Batch, why 
 	return ctx.Err()
 }
 
-// MustFence reports whether this turn must write just one record into the verdict's slot, and then abandon it. That keeps a
-// delayed first attempt from landing after newer values. A Sure verdict needs no fence, since the success of its normal write
-// proves what is stored.
+// MustFence reports whether Run has left the verdict's slot for this turn to fence: to write just one record there, and then
+// abandon it. That keeps a delayed first attempt from landing after newer values. No fence is needed if a broker's success would
+// now prove that the verdict's records are stored (Verdict.Sure). They are then written as usual.
 func (f *Fallback) MustFence(batch *idtable.Batch) bool {
 	return !batch.Verdict.Sure && batch.Verdict.Claim.Slot == f.toFence
 }
@@ -90,11 +90,11 @@ func (f *Fallback) Abandon(l *Login, batch *idtable.Batch, why resolver.Why) {
 	n := l.table.Abandon(batch)
 	if n > 0 {
 		l.client.Common.Stats.IDsUnchecked.Add(uint64(n))
-		kind := notice.SlotUnknown
+		kind := notice.SlotUnknown // Oncegate's own user may not read, or the slot is given up for another reason
 		switch {
 		case why == resolver.Elsewhere:
 			kind = notice.SlotElsewhere
-		case why != resolver.NotShown && l.IsPassthrough():
+		case why != resolver.NotShown && l.IsPassthrough(): // the client's own user may not read
 			kind = notice.SlotUnreadable
 		}
 		l.client.NoticeOnce(notices.Notice{Kind: kind, Topic: batch.Topic})
