@@ -18,7 +18,7 @@ import (
 // it. So those go back to the writer without a result, and come again in a later job. To "halve" a job is to give all its parts
 // back, and let the next job take only half of them.
 
-// refuse gives one part the error a as its result. Unless isRefused says that a is the broker's, it counts as Oncegate's own.
+// refuse makes the error response a the result of one part. The metrics blame Oncegate for it, unless j.isRefused is set.
 func (j *job) refuse(part *writer.Part, a wire.PartitionResponse) {
 	part.Result = writer.Result{Outcome: core.NotStored, Response: a, IsOwnError: !j.isRefused}
 }
@@ -35,8 +35,8 @@ func (j *job) blame(refusalOf func(share) *wire.PartitionResponse) (isAny bool) 
 		refusal := refusalOf(sh)
 		switch {
 		case refusal == nil:
-			j.nextJobParts++ // the next job takes this part
-		case keepsOrder && n > 0:
+			j.nextJobParts++ // the next job may join as many parts as are blameless
+		case keepsOrder && n > 0: // it goes back, since the parts before it have no result yet
 			isAny = true
 		default:
 			isAny = true
@@ -57,22 +57,23 @@ func (j *job) refuseRecords(a wire.PartitionResponse) {
 	if j.blameCodec(a) {
 		return
 	}
-	isAboutAll := len(j.w.Parts) == 1 || j.latestWrite.Lasts || produceerr.OfCode(a.ErrorCode).Cause == produceerr.Topic
+	smallerWouldFail := j.latestWrite.Lasts
+	isAboutAll := len(j.w.Parts) == 1 || smallerWouldFail || produceerr.OfCode(a.ErrorCode).Cause == produceerr.Topic
 	if isAboutAll {
 		for _, part := range j.w.Parts {
 			j.refuse(part, a)
 		}
 		return
 	}
-	mayNameRecords := a.Details != nil && a.Details.Partition != nil
-	isAny := mayNameRecords && j.blame(func(sh share) *wire.PartitionResponse {
+	mayListBadRecords := a.Details != nil && a.Details.Partition != nil
+	isAnyBlamed := mayListBadRecords && j.blame(func(sh share) *wire.PartitionResponse {
 		own := a.ForRecords(int32(sh.first), int32(sh.end-sh.first))
 		if len(own.Details.Partition.ErrorRecords) == 0 {
 			return nil
 		}
 		return &own
 	})
-	if !isAny { // in the end, a part that Kafka refuses goes alone, and gets Kafka's own response
+	if !isAnyBlamed { // in the end, a part that Kafka refuses goes alone, and gets Kafka's own response
 		j.halve()
 	}
 }
@@ -92,9 +93,9 @@ func (j *job) blameCodec(a wire.PartitionResponse) bool {
 	})
 }
 
-// passOnFinalError passes on a broker's error that clients don't retry, and that blames neither the records nor the topic. No retry
-// can be overtaken, so the partition's later parts go on. If the batch is surely not stored, refuseRecords takes over, and may
-// halve the job: a smaller batch may pass. Otherwise all the job's parts get the error.
+// passOnFinalError gives the job's parts a broker's error that clients don't retry, and that blames neither records nor topic.
+// The partition's later parts go on, since no retry will come that they could overtake. If the batch is surely not stored,
+// refuseRecords takes over, and may halve the job: a smaller batch may pass.
 func (j *job) passOnFinalError(a wire.PartitionResponse) {
 	if j.latestWrite.Outcome == core.NotStored {
 		j.refuseRecords(a)
@@ -118,7 +119,7 @@ func (j *job) handleFailure(err error) *wire.PartitionResponse {
 	a := j.responseFor(err)
 	m := produceerr.OfCode(a.ErrorCode)
 	switch {
-	case j.ctx.Err() != nil: // the writer has failed, or the connection has ended
+	case j.ctx.Err() != nil: // the writer has failed, or the connection has ended: all parts fail, below
 	case err == errWriteFailed && (m.Cause == produceerr.Records || m.Cause == produceerr.Topic): // the broker's refusal
 		j.refuseRecords(a)
 		return nil
@@ -131,30 +132,32 @@ func (j *job) handleFailure(err error) *wire.PartitionResponse {
 		}
 		return nil
 	case j.usesAcks0() && m.Cause != produceerr.NotLeader:
-		// The leader has all records that had to be written, and only lacks replicas.
+		// This was the job's last write. The leader has it, and only lacks replicas.
 		isAppended := err == errWriteFailed && m.Cause == produceerr.LostReplicas && j.progress.IsLast(&j.batch.Verdict)
 		j.writeUnchecked(isAppended)
 		return nil
-	case err == errWriteFailed && m.BelongsToBatch() && !j.latestWrite.AllFailed:
+	case err == errWriteFailed && m.BelongsToBatch() && !j.latestWrite.AllFailed: // an error that clients don't retry
 		j.passOnFinalError(a)
 		return nil
 	}
 	for _, part := range j.w.Parts {
-		part.Lost, part.IsOwnError = j.latestWrite.Lost || j.latestWrite.AllFailed, err != errWriteFailed
+		writeMayStillArrive := j.latestWrite.Lost || j.latestWrite.AllFailed
+		part.Lost, part.IsOwnError = writeMayStillArrive, err != errWriteFailed
 	}
 	return &a
 }
 
 // responseFor returns the response that the client gets for the error that has ended a job. A failed write gets the broker's own
-// response. But a retriable error from another partition would mislead the client about its own, so it becomes REQUEST_TIMED_OUT.
+// response. But the write may have gone to another partition, where an earlier batch has claimed the ids. A retriable error from
+// there would mislead the client about its own partition, so it becomes REQUEST_TIMED_OUT.
 func (j *job) responseFor(err error) wire.PartitionResponse {
-	slotIsElsewhere := j.batch != nil && j.batch.Verdict.Claim != nil && j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index
+	inOtherPartition := j.batch != nil && j.batch.Verdict.Claim != nil && j.batch.Verdict.Claim.Slot.Partition != j.w.To.Index
 	switch a := j.latestWrite.Response; {
-	case err == errWriteFailed && (!slotIsElsewhere || produceerr.OfCode(a.ErrorCode).Final()):
+	case err == errWriteFailed && (!inOtherPartition || produceerr.OfCode(a.ErrorCode).Final()):
 		return a
 	case err == errWriteFailed, errors.Is(err, context.Canceled):
 		return step.Failure(wire.RequestTimedOut)
-	case kafkalog.IsElsewhere(err) && !slotIsElsewhere: // the client has to find the leader
+	case kafkalog.IsElsewhere(err) && !inOtherPartition: // the broker no longer leads the client's partition
 		err = ask.Refusal(wire.NotLeaderOrFollower)
 	}
 	hasProducerID := j.w.Parts[0].Header().ProducerID >= 0
@@ -168,7 +171,7 @@ func (j *job) responseFor(err error) wire.PartitionResponse {
 // no more.
 func (j *job) writeUnchecked(isAppended bool) {
 	var stored []bool
-	// A stored id counts only if the topic is confirmed to be the same. Under a rule with letters, its repeat may still lack one.
+	// A record with a stored id is left out only if the topic is confirmed to be the same, and no dead letter may be due for it.
 	if j.batch != nil && j.progress.IsVerified() && !j.batch.Rule.HasLetters() {
 		stored = j.cfg.IDs.StoredRecords(j.batch)
 	}
@@ -188,9 +191,9 @@ func (j *job) writeUnchecked(isAppended bool) {
 			}
 		}
 		j.report.CountUnchecked(j.w.To.Name, int(part.Header().RecordCount))
-		rest := idsOf(part).Unchecked(part.Batch, int(part.Header().RecordCount))
+		withoutIDs := idsOf(part).Unchecked(part.Batch, int(part.Header().RecordCount))
 		// Without ids there are no replays, so this only opens the barriers of old records.
-		j.chooseReplays(rest)
-		part.Request.Stamps[part.Index].IDs, part.Outcome = rest, core.Unstamped // it is written like a part without a rule
+		j.chooseReplays(withoutIDs)
+		part.Request.Stamps[part.Index].IDs, part.Outcome = withoutIDs, core.Unstamped // it is written like a part without a rule
 	}
 }

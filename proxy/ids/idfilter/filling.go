@@ -47,7 +47,7 @@ func (j *job) awaitIDs() error {
 			break
 		}
 		if j.prefersError() && hold.EndsFillingWait(j.held(), j.cfg.IDs.Lookups.Outage(), wait.ForLost) {
-			j.failBacklog()
+			j.failBacklog() // the time is up, and ids may be lost; later batches must not overtake the retry
 			return errLateForIDs
 		}
 		if wait.ForLost && !isStalled {
@@ -78,8 +78,9 @@ func (j *job) dropStaleLookup() {
 	if j.batch.Rule == idtable.WithoutIDs {
 		return
 	}
-	wait, mayHaveLostIDs := j.cfg.IDs.WaitAfterLookup(j.batch)
-	if j.mustWaitFor(wait) || mayHaveLostIDs && (j.mayWait() || j.prefersError()) {
+	wait, mayHaveLostIDs := j.cfg.IDs.WaitAfterLookup(j.batch) // a loss counts even if its ids are read again by now
+	mayWaitOrFail := j.mayWait() || j.prefersError()
+	if j.mustWaitFor(wait) || mayHaveLostIDs && mayWaitOrFail {
 		j.beginWait()
 		defer j.client.BeginStoreWait()() // the time of Undo counts as the store's, not Kafka's
 		j.cfg.IDs.Lookups.Undo(j.client.Ctx, j.batch)

@@ -124,8 +124,9 @@ func (s *Step) ChooseRules(p *step.Request) error {
 			return err
 		case chosen.rule == nil:
 			s.rules.noteRule(part, state, nil)
+			// The rule may only observe here, or be gone, while another Oncegate enforces it.
 			mayBeEnforcedElsewhere := s.cfg.IDs.RulesChanged() || s.rules.topicRule(part.Topic, part.TopicID) != nil
-			if mayBeEnforcedElsewhere { // another Oncegate must not assume that the store has this batch's ids
+			if mayBeEnforcedElsewhere { // that one must not assume that the store has this batch's ids
 				s.report.SaveUnchecked(part.Topic, part.TopicID)
 			}
 		case part.Batch.Transactional(): // the transaction may be aborted, and then its ids must not count as stored
@@ -154,9 +155,11 @@ func (s *Step) ReadIDs(p *step.Request) error {
 			s.rules.noteRule(part, state, rule)
 			continue
 		}
-		batch, err := s.admit(p, i, rule)
+		batch, err := s.admit(p, i, rule) // nil without an error if admit has refused the batch, or the rule can't be applied
 		isRuleSkipped := batch == nil && err == nil && state.Disposition == step.Untracked
-		if isRuleSkipped && s.chosen[i].producerWasStamped { // the broker lacks this producer's sequence numbers, so use a slot
+		if isRuleSkipped && s.chosen[i].producerWasStamped {
+			// Its earlier batches went under Oncegate's producer id. The broker has never seen its own sequence numbers, so
+			// Oncegate must go on checking them.
 			batch, err = s.admit(p, i, idtable.WithoutIDs)
 		}
 		switch {

@@ -29,15 +29,15 @@ func (s *Step) Observe(p *step.Request, r *wire.ProduceResponse, sent *step.View
 	}
 }
 
-// ObserveWritten counts the batches of p that the writer has stored without a slot. v is the parsed request p.
+// ObserveWritten is Observe for a request that the writer has stored, just before it is answered. v is the parsed request p.
 func (s *Step) ObserveWritten(p *step.Request, v *step.View) {
 	if s.cfg.IDs == nil {
 		return
 	}
 	for i := range p.Batches {
 		state := &p.Batches[i]
-		isStoredByWriter := state.Disposition == step.Stamped && state.WrittenAt >= 0
-		if isStoredByWriter {
+		isStoredWithoutSlot := state.Disposition == step.Stamped && state.WrittenAt >= 0 // a batch in a slot has no WrittenAt
+		if isStoredWithoutSlot {
 			s.observe(state, v, i, state.WrittenAt)
 		}
 	}

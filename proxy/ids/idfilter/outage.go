@@ -24,16 +24,16 @@ func (j *job) outlastOutage(failure error) error {
 	if isFull {
 		j.report.NoticeRule(j.batch.Topic, notice.IDsAreFull)
 	}
-	// With acks=0 or IDEMPOTENCY_STORE_DOWN=forward, the user has chosen not to wait. A full memory may stay so for hours.
+	// With acks=0 or IDEMPOTENCY_STORE_DOWN=forward, the user has chosen not to wait. The memory store may stay full for hours.
 	if isFull || j.usesAcks0() || j.cfg.IDs.Forward || !j.awaitReturn() {
 		j.wasRefused.Store(true) // batches without ids must not overtake this one (wouldOvertakeRefused)
 		return failure
 	}
 	// The store may have lost its claims, and other Oncegates may have stored the ids meanwhile. So they are looked up again.
-	// If the lookup itself has failed, the store has withdrawn it, and reserveSlot takes a new slot.
+	// A lookup that has itself failed needs no Undo: its claim is withdrawn already, and the next one gets a new slot.
 	if j.batch.LookedUp {
 		j.cfg.IDs.Lookups.Undo(j.client.Ctx, j.batch)
-		if hasHadTurn := j.hasChosenReplays; hasHadTurn {
+		if hasBegunTurn := j.hasChosenReplays; hasBegunTurn { // then the batch is prepared as between any two turns
 			const isLookupStale = true
 			j.cfg.IDs.Lookups.NextTurn(j.batch, isLookupStale)
 		}
