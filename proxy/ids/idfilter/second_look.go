@@ -28,8 +28,8 @@ func (t *jobTurn) lookAtSkipped() error {
 	var pairs []originals.Pair
 	var written map[ids.ID]int
 	for r := range v.Repeats() {
-		// A record is finished if Oncegate has dealt with it after its client had timed out. It was compared then, and another
-		// round trip could make the client time out again.
+		// An earlier attempt has finished the record, but only after its client had timed out. It was compared then, and
+		// another round trip could make the client time out again.
 		isFinished := t.progress.IsFinished(r.Index) && !r.Conflicts
 		isCompared := batch.LikenessOf(r.Index) != originals.ByDigest
 		if isFinished || batch.LacksID(r.Index) || isCompared {
@@ -56,7 +56,7 @@ func (t *jobTurn) lookAtSkipped() error {
 			v.SetConflict(p.Index, p.Likeness.Conflicts(batch.Records[p.Index].Differs(p.Original)))
 		}
 	}
-	for r := range v.Repeats() {
+	for r := range v.Repeats() { // a look, also one of an earlier turn, overrules the digest
 		v.SetConflict(r.Index, batch.LikenessOf(r.Index).Conflicts(r.Conflicts))
 	}
 	return nil
@@ -100,14 +100,14 @@ func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 	return isAny, nil
 }
 
-// lookAtSlot reports whether a rival has filled the slot first, with another message for one of the verdict's ids. This batch's
-// record is then a conflict, even with an equal digest, and must not count as stored. The broker has acknowledged the slot at
-// offset. Only the records with a long sum are compared with what lies there, by meaning.
+// lookAtSlot follows a broker's success at offset, if a rival may have filled the slot first. It reports whether the slot has
+// another message for one of the verdict's ids. Kafka has then dropped this batch's record, so lookAtSlot notes it as a conflict,
+// even with an equal digest.
 func (t *jobTurn) lookAtSlot(offset int64) (hasOtherMessage bool, err error) {
 	batch, v := t.batch, &t.batch.Verdict
 	var pairs []originals.Pair
 	for rank, i := range v.Write {
-		if r := &batch.Records[i]; r.HasLongSum() { // its rule must not miss a difference
+		if r := &batch.Records[i]; r.HasLongSum() { // only then must its rule not miss a difference
 			at := r.At(v.Claim.Slot.Partition, ids.OffsetAt(offset, rank))
 			pairs = append(pairs, originals.Pair{Index: i, Original: at, Earlier: originals.NotInBatch})
 		}
@@ -125,8 +125,8 @@ func (t *jobTurn) lookAtSlot(offset int64) (hasOtherMessage bool, err error) {
 }
 
 // compareByMeaning finds out for each pair whether the record means the same as its original, and sets its Likeness. It reads an
-// original from Kafka only if the digests differ, or if the record has a kind header. The function copies, which may be nil,
-// lists all stored records with an id. A record that equals any of them is a repeat.
+// original from Kafka only if the digests differ, or if the record has a kind header. An id can have several stored records,
+// say after a user has put a conflict back. copies lists them, or is nil. A record that equals any of them is a repeat.
 func (j *job) compareByMeaning(pairs []originals.Pair, copies func(ids.ID) []ids.Place) error {
 	batch := j.batch
 	look := originals.SecondLook{ID: &batch.Identity, Batch: batch.Raw, Records: batch.Records, Copies: copies}

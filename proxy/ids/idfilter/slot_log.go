@@ -70,12 +70,14 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 	}
 	identity := batch.Identity
 	identity.Partition = slot.Partition // equal sequence numbers in two partitions are different records
-	nothingBeforeWait := func() {}
-	got, err := table.ReadStored(t.ctx, res.Held, &identity, nothingBeforeWait)
+	nothingBeforeSchemaWait := func() {}
+	got, err := table.ReadStored(t.ctx, res.Held, &identity, nothingBeforeSchemaWait)
 	switch {
 	case err != nil:
 		return err
-	case t.core.Recognise(got.Records): // the job's own records; another turn would store those without an id again
+	case t.core.Recognise(got.Records):
+		// The slot holds the job's last records, and some have no id. Another turn would store those again, so this counts as
+		// the broker's success.
 		success := step.Failure(wire.None) // no error code, and all fields unknown
 		t.logFields = success
 		t.settleWritten(res.Offset)

@@ -62,7 +62,7 @@ func (t *jobTurn) run() (isJobOver bool, err error) {
 			err = t.verify(t.broker())
 		case turn.Submit:
 			err = t.submit()
-		case turn.LeaveRound:
+		case turn.LeaveRound: // slow work follows, so the jobs that have begun with this one write without it
 			t.w.LeaveRound()
 		case turn.Compare:
 			err = t.lookAtSkipped()
@@ -115,8 +115,8 @@ func (t *jobTurn) finish(step turn.Step) (isJobOver bool, err error) {
 	panic("idfilter: the step does not end a turn")
 }
 
-// submit gets the verdict on a batch of which some ids are stored. If another rule has stored an id, its digests can't tell a
-// repeat from a conflict. submit then reads that original from Kafka first.
+// submit gets the verdict from dedup/ids, if the turn's first half could not: a stored id counts only once the topic is verified.
+// If another rule has stored an id, its digests can't tell a repeat from a conflict. submit then reads that original first.
 func (t *jobTurn) submit() error {
 	err := t.supplyOriginals(func() []originals.Original { return t.cfg.IDs.SubmitIfCompared(t.batch, t.mayBeForgotten) })
 	if err == nil {
@@ -149,8 +149,9 @@ func (t *jobTurn) askAboutRivals() {
 	}
 }
 
-// avoidSlot ends a turn without a write, since the verdict's records would overtake an earlier record that has no id. It closes
-// their slot, waits for the batch that has claimed it, or gives it up.
+// avoidSlot ends a turn without a write, to keep the order. A batch has the record A, which has no id, and then B, which is
+// pending in a slot. Writing B there would store it before A. So avoidSlot closes that slot, waits for the batch that has claimed
+// it, or gives it up.
 //
 // One risk stays: if that batch has only paused, its records can still land after newer ones. Filling the slot with one record (a
 // fence) would prevent that, but no record may be written yet.
@@ -197,7 +198,7 @@ func (t *jobTurn) MayHaveLost() bool { return t.cfg.IDs.KafkaMayHaveLost(t.batch
 func (t *jobTurn) HasOlderOwner() bool { return t.olderOwner() != nil }
 
 // HasReserved reports whether this job has reserved the verdict's slot, in any turn; OwnsSlot asks only about the last lookup.
-// Only then may the job be split, and only then do later turns count the slot's records as written by it, not as skipped.
+// Only then do the slot's records count as written by this job. And only then may it be split, which gives up the slot's claim.
 func (t *jobTurn) HasReserved() bool {
 	c := t.batch.Verdict.Claim
 	return c == t.batch.NewClaim || slices.Contains(t.slots.all, c.Slot)

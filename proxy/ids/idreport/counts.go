@@ -39,8 +39,8 @@ func (rep *Reporter) CountSkipped(batch *idtable.Batch, written []bool) {
 	}
 }
 
-// CountObserved counts the repeats in a batch whose rule only observes, and gives the notices about them. So the user sees what
-// the rule would skip before enforcing it. The broker has already stored the whole batch, at offset.
+// CountObserved follows the broker's success, at offset, for a batch whose rule only observes. It remembers the batch's ids,
+// counts those that were known, and gives the notices. So the user sees what the rule would skip before enforcing it.
 func (rep *Reporter) CountObserved(part *wire.ProducePartition, raw []byte, rule *idtable.Rule, offset int64) {
 	if part.Batch.Transactional() { // an enforced rule would not check this batch either
 		rep.SkipRule(part, notice.ClientInTransaction)

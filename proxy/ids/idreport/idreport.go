@@ -79,8 +79,8 @@ func (rep *Reporter) CountStoreDown(round []*idtable.Batch, count int) {
 	}
 }
 
-// CountNotStamped counts the records of a batch that bypasses its topic's new rule, as records without an id. That happens until
-// all earlier batches of its idempotent producer are stored. Until then, only the broker can refuse a batch that leaves a gap.
+// CountNotStamped counts a batch that is forwarded past its topic's new rule, as records without an id. Its idempotent producer
+// may have an earlier batch that is not stored. With Oncegate's stamp, the broker could not see that gap in the sequence numbers.
 func (rep *Reporter) CountNotStamped(part *wire.ProducePartition) {
 	rep.cfg.Stats.WithoutID.Add(uint64(max(0, part.Batch.RecordCount)))
 }
@@ -184,7 +184,7 @@ func (rep *Reporter) NoticeLacking(part *wire.ProducePartition, rule *idtable.Ru
 			continue
 		}
 		without++
-		// The notice names the last reason, but prefers one for which missing=reject refuses a record.
+		// The notice has room for one reason. It takes the last record's, but prefers one for which missing=reject refuses.
 		if lacking[i].Why.IsRejected() || !lack.Why.IsRejected() {
 			lack = lacking[i].Lack
 		}
@@ -192,10 +192,11 @@ func (rep *Reporter) NoticeLacking(part *wire.ProducePartition, rule *idtable.Ru
 	with := max(0, int(part.Batch.RecordCount)-len(lacking))
 	detail, mostLackID := rep.cfg.Stats.Rules.Of(rule.Name()).NoteIDs(with, without, stats.Lack{Part: lack.Part, Why: lack.Why.String()})
 	var n notices.Notice
-	switch rejects := rule.Enforced() && rule.RejectMissing && lack.Why.IsRejected(); {
-	case without == 0, rejects && !mostLackID: // a few rejected records need no notice, since their client gets an error
+	areRejected := rule.Enforced() && rule.RejectMissing && lack.Why.IsRejected()
+	switch {
+	case without == 0, areRejected && !mostLackID: // a few rejected records need no notice, since their client gets an error
 		return
-	case rejects:
+	case areRejected:
 		n.Kind = notice.RuleRejectsAll
 	case mostLackID:
 		n.Kind = notice.RuleFindsNoIDs
@@ -220,8 +221,8 @@ func (rep *Reporter) noticeConflicts(topic string, rule *idtable.Rule, name stri
 	rep.client.Notice(n)
 }
 
-// SaveUnchecked records that a batch is written without a check of its ids. The store lacks these ids, so it must no longer
-// report that it has all ids of the topic. A request names a topic by its name or by its id, so either may be empty.
+// SaveUnchecked records that a batch is written without a check of its ids. The store lacks these ids, so no Oncegate's status
+// page may go on saying that it has all of them. A request names a topic by its name or by its id, so either may be empty.
 func (rep *Reporter) SaveUnchecked(topic []byte, topicID kafkaid.TopicID) {
 	if id := rep.client.Topics.ID(topic, topicID); id != kafkaid.NoTopicID {
 		rep.cfg.IDs.SaveUnchecked(id)

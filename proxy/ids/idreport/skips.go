@@ -20,11 +20,11 @@ import (
 // This file looks for signs that a skipped record was a new message, and warns the user. Its client has got a success, so nobody
 // would notice the loss otherwise. It decides nothing.
 //
-// A conflict differs in content from its original. A retry counter is a header that
-// counts attempts: a consumer may send a message again on purpose, and change only that header.
+// A conflict differs in content from its original. A retry counter is a header that counts attempts: a consumer may send a
+// message again on purpose, and change only that header.
 
-// checkSkipped warns the user if an acknowledged batch's skipped records may be new messages: those that could not be compared,
-// or that have a retry counter. It also offers them to the status page. written says of each record whether it was written.
+// checkSkipped warns if a skipped record of an acknowledged batch may be a new message: it has a retry counter, or Oncegate has
+// no comparable digest of its original. It also offers all skipped records to the status page. written is as in CountSkipped.
 func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	var hasRepeats, hasUncompared bool
 	for r := range batch.Verdict.Repeats() {
@@ -121,7 +121,8 @@ func (rep *Reporter) offerSample(of *idtable.Origin, raw []byte, skipped iter.Se
 }
 
 // noticeCounters warns that records with a known id have a header that looks like a retry counter. Such a record may be a new
-// delivery, which the rule skips unless the header is part of the id.
+// delivery, which the rule skips unless the header is part of the id. So the advice is to add it, unless its value is a time or a
+// random id. That would give each true repeat a new id, so such a header gets noCounterAdvice.
 func (rep *Reporter) noticeCounters(batch *records.Batch, id *records.Identity, counters []records.Counter) {
 	var rec identity.Record
 	var last []identity.Header
@@ -160,9 +161,9 @@ func candidateHeaders(rec *identity.Record, id *records.Identity) (counter strin
 	return counter, slices.Compact(others)
 }
 
-// counterAdvice returns the advice to add a retry counter to the id, with a list of the repeat's other headers. The counter alone
-// may not be enough, and the user must learn that now: once it is in the id, the notice ends. Without other headers it returns
-// "", so that the notice keeps its usual advice.
+// counterAdvice returns the advice to add a retry counter to the id, with a list of the repeat's other headers. Two consumer groups
+// can send the same count, so the id may need the group's header, too. The user must learn that now: once the counter is in the
+// id, the notice ends. Without other headers it returns "", so that the notice keeps its usual advice.
 func counterAdvice(others []string) string {
 	const maxNamed = 30
 	if len(others) == 0 {
