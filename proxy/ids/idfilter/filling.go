@@ -34,7 +34,7 @@ func (j *job) mustWaitFor(wait refill.Wait) bool {
 
 // mustAwaitIDs reports whether the job's lookup must wait until the topic's ids are read. The rule WithoutIDs needs no ids.
 func (j *job) mustAwaitIDs() bool {
-	return j.batch.Rule != idtable.WithoutIDs && j.mustWaitFor(j.cfg.IDs.WaitOf(j.batch))
+	return j.batch.Rule != idtable.WithoutIDs && j.mustWaitFor(j.cfg.IDs.WaitBeforeLookup(j.batch))
 }
 
 // awaitIDs waits while the topic's ids are read into the store, so that the job's repeats are recognised. It returns nil when the
@@ -42,7 +42,7 @@ func (j *job) mustAwaitIDs() bool {
 func (j *job) awaitIDs() error {
 	isStalled := false
 	for pause := firstPoll; j.batch.Rule != idtable.WithoutIDs; pause = min(2*pause, longestPoll) {
-		wait := j.cfg.IDs.WaitOf(j.batch)
+		wait := j.cfg.IDs.WaitBeforeLookup(j.batch)
 		if !j.mustWaitFor(wait) {
 			break
 		}

@@ -125,12 +125,12 @@ func (s *Step) ChooseRules(p *step.Request) error {
 		case chosen.rule == nil:
 			s.rules.noteRule(part, state, nil)
 			// The rule may only observe here, or be gone, while another Oncegate enforces it.
-			mayBeEnforcedElsewhere := s.cfg.IDs.RulesChanged() || s.rules.topicRule(part.Topic, part.TopicID) != nil
+			mayBeEnforcedElsewhere := s.cfg.IDs.RulesEverChanged() || s.rules.topicRule(part.Topic, part.TopicID) != nil
 			if mayBeEnforcedElsewhere { // that one must not assume that the store has this batch's ids
 				s.report.SaveUnchecked(part.Topic, part.TopicID)
 			}
 		case part.Batch.Transactional(): // the transaction may be aborted, and then its ids must not count as stored
-			s.report.SkipRule(part, notice.ClientInTransaction)
+			s.report.CountWithoutRule(part, notice.ClientInTransaction)
 		default:
 			state.HasRule, s.chosen[i] = true, chosen
 		}
@@ -224,9 +224,9 @@ func (s *Step) NoticeForwarded(part *wire.ProducePartition, tooLarge bool) {
 	switch rule := s.rules.topicRule(part.Topic, part.TopicID); {
 	case rule == nil:
 	case tooLarge:
-		s.report.SkipRule(part, notice.BatchUnreadable)
+		s.report.CountWithoutRule(part, notice.BatchUnreadable)
 	case rule.Observe:
-		s.report.SkipRule(part, notice.Acks0NotObserved)
+		s.report.CountWithoutRule(part, notice.Acks0NotObserved)
 	}
 }
 

@@ -31,7 +31,7 @@ func (s *Step) Filter(round []*writer.Job) {
 		}
 	}
 	s.learnLogEnds(jobs)
-	if ready := filterJobs(jobs, (*job).tryBeginLookup); len(ready) > 1 {
+	if ready := jobsWhere(jobs, (*job).tryBeginLookup); len(ready) > 1 {
 		_ = s.openTurns(ready) // each job repeats by itself what has failed
 	}
 	var running sync.WaitGroup
@@ -46,8 +46,8 @@ func (s *Step) Filter(round []*writer.Job) {
 	running.Wait()
 }
 
-// filterJobs returns the jobs for which is reports true.
-func filterJobs(jobs []*job, is func(*job) bool) []*job {
+// jobsWhere returns the jobs for which is reports true.
+func jobsWhere(jobs []*job, is func(*job) bool) []*job {
 	return slices.DeleteFunc(slices.Clone(jobs), func(j *job) bool { return !is(j) })
 }
 
@@ -56,7 +56,7 @@ func filterJobs(jobs []*job, is func(*job) bool) []*job {
 func (j *job) openTurn() error {
 	for j.turn == nil {
 		if j.needsLookup() {
-			if err := j.awaitLookup(); err != nil {
+			if err := j.prepareLookup(); err != nil {
 				return err
 			}
 		}
@@ -73,10 +73,10 @@ func (j *job) openTurn() error {
 // A job stays without a turn if lookUp has undone its lookup, since the store may have lacked ids (dropStaleLookup). So does one
 // that would hold up the others. Both try again alone, in openTurn.
 func (s *Step) openTurns(jobs []*job) (failure error) {
-	if err := s.lookUp(filterJobs(jobs, (*job).needsLookup)); err != nil {
+	if err := s.lookUp(jobsWhere(jobs, (*job).needsLookup)); err != nil {
 		return err
 	}
-	if err := s.prepareReplays(filterJobs(jobs, (*job).needsReplays)); err != nil {
+	if err := s.prepareReplays(jobsWhere(jobs, (*job).mustChooseReplays)); err != nil {
 		return err
 	}
 	var broker *ask.Broker // the jobs share it, so that it asks only once for each topic
@@ -84,7 +84,7 @@ func (s *Step) openTurns(jobs []*job) (failure error) {
 		if j.needsLookup() { // lookUp has undone its lookup
 			continue
 		}
-		if j.needsReplays() && j.mustCompareForReplays() {
+		if j.mustChooseReplays() && j.mustCompareForReplays() {
 			if len(jobs) > 1 { // it must read originals from Kafka, which may take long
 				continue
 			}
@@ -107,9 +107,9 @@ func (s *Step) openTurns(jobs []*job) (failure error) {
 // needsLookup reports whether the store must be asked for the job's ids, for the first time or again.
 func (j *job) needsLookup() bool { return !j.batch.LookedUp }
 
-// needsReplays reports whether the job should now choose its replays, the repeats that must be stored again. That needs the
+// mustChooseReplays reports whether the job should now choose its replays, the repeats that must be stored again. That needs the
 // lookup. It is done only once, since later turns would find the batch's own records stored.
-func (j *job) needsReplays() bool { return j.batch.LookedUp && !j.hasChosenReplays }
+func (j *job) mustChooseReplays() bool { return j.batch.LookedUp && !j.hasChosenReplays }
 
 // beginTurn sets j.turn for a job whose ids are looked up. The job's first turn also chooses the replays. Usually no id is
 // stored, and the turn gets its verdict at once. A stored id may belong to a topic that was deleted since, so then the verdict
@@ -119,7 +119,7 @@ func (j *job) needsReplays() bool { return j.batch.LookedUp && !j.hasChosenRepla
 // gets its verdict at once if it can, since a further round trip could make the client time out again.
 func (j *job) beginTurn() {
 	table, batch := j.cfg.IDs, j.batch
-	if j.needsReplays() {
+	if j.mustChooseReplays() {
 		j.hasChosenReplays = true
 		j.chooseReplays(batch)
 	}

@@ -105,7 +105,7 @@ func (t *jobTurn) finish(step turn.Step) (isJobOver bool, err error) {
 	case turn.AwaitOwner:
 		return false, t.awaitOwner()
 	case turn.AvoidSlot:
-		return false, t.avoidSlot()
+		return false, t.leaveSlotToKeepOrder()
 	case turn.Again:
 		t.counted = t.report.CountTurn(t.batch, t.counted, t.foundFull)
 		t.noteOwnRecords()
@@ -149,13 +149,13 @@ func (t *jobTurn) askAboutRivals() {
 	}
 }
 
-// avoidSlot ends a turn without a write, to keep the order. A batch has the record A, which has no id, and then B, which is
-// pending in a slot. Writing B there would store it before A. So avoidSlot closes that slot, waits for the batch that has claimed
-// it, or gives it up.
+// leaveSlotToKeepOrder ends a turn without a write, to keep the order. A batch has the record A, which has no id, and then B,
+// which is pending in a slot. Writing B there would store it before A. So leaveSlotToKeepOrder closes that slot, waits for the
+// batch that has claimed it, or gives it up.
 //
 // One risk stays: if that batch has only paused, its records can still land after newer ones. Filling the slot with one record (a
 // fence) would prevent that, but no record may be written yet.
-func (t *jobTurn) avoidSlot() error {
+func (t *jobTurn) leaveSlotToKeepOrder() error {
 	t.fallback.NeedsLookup = false
 	err := t.fallback.Run(t.ctx, &t.login, t.batch, resolver.NotShown) // this reason never leads to a fence
 	t.cfg.IDs.Lookups.NextTurn(t.batch, t.fallback.NeedsLookup)
@@ -173,7 +173,7 @@ func (t *jobTurn) noteOwnRecords() {
 		t.ownRecords = make([]bool, len(batch.Records))
 	}
 	for _, i := range batch.Verdict.Write {
-		t.ownRecords[i] = !t.cfg.IDs.RepeatOf(batch, i).Conflicts // a conflict means that a rival was first
+		t.ownRecords[i] = !t.cfg.IDs.OriginalOf(batch, i).Conflicts // a conflict means that a rival was first
 	}
 }
 

@@ -43,12 +43,12 @@ func (rep *Reporter) CountSkipped(batch *idtable.Batch, written []bool) {
 // counts those that were known, and gives the notices. So the user sees what the rule would skip before enforcing it.
 func (rep *Reporter) CountObserved(part *wire.ProducePartition, raw []byte, rule *idtable.Rule, offset int64) {
 	if part.Batch.Transactional() { // an enforced rule would not check this batch either
-		rep.SkipRule(part, notice.ClientInTransaction)
+		rep.CountWithoutRule(part, notice.ClientInTransaction)
 		return
 	}
 	decoded, err := records.Open(raw)
 	if err != nil {
-		rep.SkipRule(part, notice.BatchUnreadable)
+		rep.CountWithoutRule(part, notice.BatchUnreadable)
 		return
 	}
 	defer decoded.Release()

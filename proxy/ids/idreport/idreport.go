@@ -149,9 +149,9 @@ func (rep *Reporter) NoticeRule(topic string, why *notice.Kind) {
 	}
 }
 
-// SkipRule reports a batch that is stored without its rule, for the reason why. It counts the records as having no id, records
-// that the store lacks their ids, and gives the notice.
-func (rep *Reporter) SkipRule(part *wire.ProducePartition, why *notice.Kind) {
+// CountWithoutRule reports a batch that is stored without its rule, for the reason why. It counts the records as having no id,
+// records that the store lacks their ids, and gives the notice.
+func (rep *Reporter) CountWithoutRule(part *wire.ProducePartition, why *notice.Kind) {
 	rep.cfg.Stats.WithoutID.Add(uint64(max(0, part.Batch.RecordCount)))
 	rep.SaveUnchecked(part.Topic, part.TopicID)
 	rep.NoticeRule(rep.TopicOf(part), why)

@@ -36,7 +36,7 @@ func (rep *Reporter) checkSkipped(batch *idtable.Batch, written []bool) {
 	skipped := func(yield func(ids.Repeat) bool) {
 		for r := range batch.Verdict.Repeats() {
 			if isOffsetUnknown := r.Original.Offset < 0; isOffsetUnknown { // it may lie in this batch, which is stored now
-				r.Original = rep.cfg.IDs.RepeatOf(batch, r.Index).Original
+				r.Original = rep.cfg.IDs.OriginalOf(batch, r.Index).Original
 			}
 			if !written[r.Index] && !yield(r) {
 				return

@@ -118,7 +118,7 @@ func (rep *Reporter) CountTurn(batch *idtable.Batch, counted Counted, foundFull 
 	stored := rep.cfg.IDs.StoredRecords(batch)
 	// A written record that conflicts is not in the slot: a rival has stored other content under its id.
 	inSlot := slices.DeleteFunc(slices.Clone(batch.Verdict.Write), func(i int) bool {
-		return stored == nil || !stored[i] || rep.cfg.IDs.RepeatOf(batch, i).Conflicts
+		return stored == nil || !stored[i] || rep.cfg.IDs.OriginalOf(batch, i).Conflicts
 	})
 	if counted == nil {
 		counted = make([]bool, len(batch.Records))
@@ -146,7 +146,7 @@ func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 			canBeRepeat := batch.Records[i].ID != (ids.ID{})
 			if countedBefore > 0 && canBeRepeat {
 				countedBefore--
-				t.repeat(table.RepeatOf(batch, i))
+				t.repeat(table.OriginalOf(batch, i))
 			} else {
 				t.stored(i, batch.WithoutID)
 			}
@@ -159,7 +159,7 @@ func (rep *Reporter) CountAcknowledged(batch *idtable.Batch, counted Counted) {
 			continue
 		}
 		if isOffsetUnknown := r.Original.Offset < 0; isOffsetUnknown { // the original may be in this batch, which is stored now
-			r.Original = table.RepeatOf(batch, r.Index).Original
+			r.Original = table.OriginalOf(batch, r.Index).Original
 		}
 		t.repeat(r)
 	}

@@ -18,9 +18,9 @@ type storedCopy struct {
 	offset      int64
 }
 
-// MissingOriginals returns the originals that the caller must read from Kafka, since their entries have another rule's digests.
+// ApplyOriginals returns the originals that the caller must read from Kafka, since their entries have another rule's digests.
 // Without them, a repeat can't be told from a conflict. It also changes b.Known, which gets the digests of those read so far.
-func (table *Table) MissingOriginals(b *Batch) []originals.Original {
+func (table *Table) ApplyOriginals(b *Batch) []originals.Original {
 	table.mu.Lock()
 	defer table.mu.Unlock()
 	return b.redigest()

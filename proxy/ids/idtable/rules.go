@@ -254,6 +254,6 @@ func (c *Config) checkDurable(all []Rule) error {
 // Rules returns the current rules.
 func (table *Table) Rules() *Rules { return table.rules.Load() }
 
-// RulesChanged reports whether the rules were ever replaced in this process. An idempotent producer's retry keeps the rule of
+// RulesEverChanged reports whether the rules were ever replaced in this process. An idempotent producer's retry keeps the rule of
 // its first attempt. Until the first change, that is the current rule, so callers need not search for an earlier one.
-func (table *Table) RulesChanged() bool { return table.rulesChanged.Load() }
+func (table *Table) RulesEverChanged() bool { return table.rulesChanged.Load() }

@@ -36,7 +36,7 @@ var ErrStoreDown = redisstore.ErrDown
 func (s *sharedStore) open() error {
 	s.searches.Min = maxRemembered / 2 // the map holds up to twice its Min
 	s.server.SetOwnBarriers(s.ownBarriers)
-	s.table.makeTable(1) // room for one id, since this memory holds only the rules' windows
+	s.table.makeEnforcedMemory(1) // room for one id, since this memory holds only the rules' windows
 	return nil
 }
 

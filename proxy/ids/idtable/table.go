@@ -121,9 +121,9 @@ func New(cfg Config) (*Table, error) {
 	return table, nil
 }
 
-// makeTable sets table.enforced, the memory for the ids of enforced rules, and table.core, which decides on them. Each rule gets
-// a share of that memory, with its own window. The store calls it when it opens, since it knows how many ids need room.
-func (table *Table) makeTable(room int) {
+// makeEnforcedMemory sets table.enforced, the memory for the ids of enforced rules, and table.core, which decides on them. Each
+// rule gets a share of that memory, with its own window. The store calls it when it opens, since it knows how many ids need room.
+func (table *Table) makeEnforcedMemory(room int) {
 	table.enforced = ids.NewMemory(room, table.startedAt)
 	table.room = room
 	table.core = ids.NewTableIn(table.enforced)
