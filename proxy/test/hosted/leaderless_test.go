@@ -20,7 +20,9 @@ func bothSigns(t *testing.T, test func(t *testing.T, s *side, lose func(partitio
 		t.Run(clusterID, func(t *testing.T) {
 			withAndWithoutRule(t, func(t *testing.T, b *Bubble, rule func(*proxy.Config)) {
 				s := through(b, habits{clusterID: clusterID}, rule)
-				Eventually(t, "the ids are read", func() bool { return !s.rig.IDStats().Rebuilding }) // until then, all writes wait
+				if s.rig.IDs != nil { // until then, all writes wait
+					Eventually(t, "the ids are read", func() bool { return s.rig.IDStats().Whole > 50*time.Minute })
+				}
 				test(t, s, func(some ...int32) { s.change(func(h *habits) { set(h, some) }) })
 			})
 		})

@@ -118,7 +118,7 @@ func TestRebuildReadsTheWindowOfEachRule(t *testing.T) {
 			c.IDs.Rebuild, c.IDs.Journal.Dir, c.IDs.Journal.Log = rebuild, dir, zap.NewNop()
 		})
 		Expect(t, "within the windows", stores(r, t, "quiet", "dn", 0)+stores(r, t, "busy", "n", 0), 0)
-		Expect(t, "rules", ruleStats(r), "quiet 2-0 168h, busy 1-0 1h")
+		Eventually(t, "the rules know their windows", func() bool { return ruleStats(r) == "quiet 2-0 168h, busy 1-0 1h" })
 		if !rebuild {
 			Expect(t, "behind them", stores(r, t, "quiet", "o", 0)+stores(r, t, "busy", "od", 0), 3)
 		}
