@@ -67,6 +67,9 @@ func Shared(batch []Record, held []Held, newSlot Slot) (t *Table, claimed bool) 
 	return t, claimed
 }
 
+// IsPending reports whether an id has a slot, and is not known to be stored. The zero id, of a record without one, never is.
+func (t *Table) IsPending(id ID) bool { return id != ID{} && t.Continues([]Record{{ID: id}}) }
+
 // Continues reports whether the first record of a batch that is not stored has a slot. Then the
 // batch can be submitted to the table from Shared once more, without a new claim. If each turn made a
 // claim, the records of a batch might never come together in one slot.

@@ -82,8 +82,8 @@ func (rep *Reporter) CountObserved(part *wire.ProducePartition, raw []byte, rule
 	}
 }
 
-// countOtherValues counts the written records whose record key had another value before, under the rule "key". They are stored
-// as new messages. But then the record key is not an id, so the user gets a notice.
+// countOtherValues counts the written records whose record key had another value before, under the identity "key". That is the
+// record key plus the whole value, so they are stored as new messages. The user may have meant "record-key", and gets a notice.
 func (rep *Reporter) countOtherValues(batch *idtable.Batch) {
 	if batch.ValueDigests == nil { // another kind of rule
 		return

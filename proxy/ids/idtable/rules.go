@@ -157,7 +157,7 @@ func sum(all []Rule, window time.Duration) uint32 {
 	texts := make([]string, len(all))
 	for i, r := range all {
 		texts[i] = fmt.Sprintf("{%s %d %s %t}%s", r.Topics, r.By, r.Header, r.Observe, r.Deliveries)
-		parts := r.savedParts()
+		parts := r.savedIdentity()
 		if r.DeadLetter != "" {
 			parts += " dead-letter=" + r.DeadLetter
 		}
