@@ -104,7 +104,7 @@ func TestBatchTooLargeForARuleIsNamed_NoRace(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	t.Parallel()
 	for _, observe := range []bool{false, true} {
-		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.IDs.Rules[0].Observe = observe })
+		r := NewRig(t, ByHeader, NotFilling, func(c *proxy.Config) { c.IDs.Rules[0].Observe = observe })
 		twice(r, t) // another notice about the topic must not hide this one
 		client := r.Client(t, kgo.ProducerBatchMaxBytes(64<<20), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
 		err := client.ProduceSync(t.Context(), kgo.SliceRecord(bytes.Repeat([]byte{0}, 33<<20))).FirstErr()
@@ -129,7 +129,7 @@ func TestMissingTopicIDsAreNamed(t *testing.T) {
 			a.Topics = []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr(Topic), Partitions: make([]kmsg.MetadataResponseTopicPartition, 1)}}
 			return a, nil, true
 		})
-		r := NewRigBefore(t, broker, broker.ListenAddrs(), ByContent)
+		r := NewRigBefore(t, broker, broker.ListenAddrs(), ByContent, NotFilling)
 		for range 2 {
 			Expect(t, "answer", r.Dial(t).Produce(ProduceRequest(8, 1, Plain(0, "a", Recent)))[0].Code, 0)
 		}
@@ -140,7 +140,7 @@ func TestMissingTopicIDsAreNamed(t *testing.T) {
 // A service does not tell anybody whether a topic is compacted. A rule by content is enforced all the same.
 func TestContentWithoutDescribeConfigs(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t)
+	r := NewRuledRig(t, NotFilling)
 	r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.KeepControl()
 		a := req.ResponseKind().(*kmsg.DescribeConfigsResponse)

@@ -72,7 +72,7 @@ func TestFirstBatchWithoutAcksOutlivesABreak(t *testing.T) {
 		}
 		x.Pass()
 	}))
-	r := NewRigBefore(t, broker, []string{addr}, ByHeader)
+	r := NewRigBefore(t, broker, []string{addr}, ByHeader, NotFilling)
 	r.BrokerAddr = r.Addr().String()
 	c := r.Dial(t)
 	tell(c, "a", "b")

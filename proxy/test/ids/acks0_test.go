@@ -164,7 +164,7 @@ func TestIDsAreAwayWithoutAnswers(t *testing.T) {
 func TestRuledRefusalWithoutAnAnswer(t *testing.T) {
 	t.Parallel()
 	for code, want := range map[int16]string{wire.MessageTooLarge: "ba", wire.NotLeaderOrFollower: "ab"} {
-		r := NewRig(t, ByHeader, func(c *proxy.Config) { c.GiveUp = time.Minute })
+		r := NewRig(t, ByHeader, NotFilling, func(c *proxy.Config) { c.GiveUp = time.Minute })
 		held, release := make(chan struct{}), make(chan struct{})
 		var first atomic.Bool
 		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {

@@ -153,7 +153,7 @@ func TestIDsOfANewTopic(t *testing.T) {
 // fail as well.
 func TestRuledBatchesFailBehindAnUnknownID(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t)
+	r := NewRuledRig(t, NotFilling)
 	ask, name := kmsg.NewPtrMetadataRequest(), Topic
 	ask.Version, ask.Topics = 12, []kmsg.MetadataRequestTopic{{Topic: &name}}
 	id := r.Direct(t).Ask(ask).(*kmsg.MetadataResponse).Topics[0].TopicID
@@ -180,7 +180,7 @@ func TestRuledBatchesFailBehindAnUnknownID(t *testing.T) {
 // must say why.
 func TestRecordKeysWithoutDescribeConfigs(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, ByHeader, func(c *proxy.Config) { c.IDs.Rules[0].By = records.ByKey })
+	r := NewRig(t, ByHeader, NotFilling, func(c *proxy.Config) { c.IDs.Rules[0].By = records.ByKey })
 	r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		r.Broker.KeepControl()
 		a := req.ResponseKind().(*kmsg.DescribeConfigsResponse)

@@ -301,7 +301,7 @@ func TestIDsAreObserved(t *testing.T) {
 // whole batch comes again, and the broker says that the slot is taken. Oncegate reads what the slot holds.
 func TestTakenSlotIsRead(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t)
+	r := NewRuledRig(t, NotFilling)
 	c, works := r.Dial(t), new(atomic.Bool)
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
 	Expect(t, "whole", c.Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent))), []Answer{{0, InDoubt, -1}})

@@ -149,11 +149,11 @@ func TestOnlyAWholeRetrySendsAnAttemptAgain(t *testing.T) {
 func TestAnAttemptIsNotSentAgainAfterTheStoreHasLostIt(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	n := newSlowNetwork(t, Sharing(t, server))
+	n := newSlowNetwork(t, func(c *proxy.Config) { Sharing(t, server)(c); NotFilling(c) })
 	n.fail(t, rows("j=x i=y#1"))
 	n.lose()
 	server.Do(t, "flushall")
-	write(t, podOn(t, n.Broker, Sharing(t, server)), "i=y#1")
+	write(t, podOn(t, n.Broker, Sharing(t, server), NotFilling), "i=y#1")
 	write(t, n.Rig, "j=x i=y#1")
 	Expect(t, "log", n.Values(t), "yx")
 }

@@ -16,7 +16,7 @@ import (
 // many times. No search finds them. They must not be stored again for that.
 func TestIDsWhileAFollowerLags(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t, func(c *proxy.Config) { c.GiveUp = time.Minute })
+	r := NewRuledRig(t, NotFilling, func(c *proxy.Config) { c.GiveUp = time.Minute })
 	sent := make(chan *kmsg.ProduceRequest, 1)
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		sent <- req.(*kmsg.ProduceRequest)

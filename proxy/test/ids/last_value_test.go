@@ -97,7 +97,7 @@ func TestARetryWithTombstonesDeletesNoLiveRow(t *testing.T) {
 func TestATombstoneWaitsForTheStoreToo(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	r := NewRig(t, ByHeader, Sharing(t, server), impatient)
+	r := NewRig(t, ByHeader, Sharing(t, server), impatient, NotFilling)
 	c := r.Dial(t)
 	Expect(t, "with the store", c.Produce(rows("k=1#1"))[0].Code, 0)
 	server.Kill()

@@ -19,7 +19,7 @@ import (
 
 // newDoubtingRig returns a rig, and a function that stores a batch but gets an error for it.
 func newDoubtingRig(t *testing.T) (*Rig, func(Batch)) {
-	r, l := NewLyingRig(t, WithCode(InDoubt), ByContent)
+	r, l := NewLyingRig(t, WithCode(InDoubt), ByContent, NotFilling)
 	return r, func(b Batch) {
 		t.Helper()
 		l.Once()
@@ -132,7 +132,7 @@ func TestIDsOfContentEndWithTheWindow(t *testing.T) {
 // a retry needs no search, which takes half a second for each partition.
 func TestIDsWithoutANewestTimestamp(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t)
+	r := NewRuledRig(t, NotFilling)
 	c, req := r.Dial(t), ProduceRequest(9, 1, Plain(0, "a", Recent))
 	const maxTimestampAt = 35
 	batch := req.Topics[0].Partitions[0].Records

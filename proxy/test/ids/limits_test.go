@@ -35,7 +35,7 @@ func requestWith(acks int16, batch []byte) *kmsg.ProduceRequest {
 // A batch must not get around a rule's refusals by being too large to be read.
 func TestUnreadableBatchIsRejected(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, rejecting)
+	r := NewRig(t, rejecting, NotFilling)
 	c := r.Dial(t)
 	huge := []kmsg.Record{{Value: []byte("no id")}, {Value: make([]byte, 33<<20)}}
 	tooLarge := packed(batches.Plain(), huge...)
@@ -52,7 +52,7 @@ func TestUnreadableBatchIsRejected(t *testing.T) {
 // The ids of a batch that is too large to be read can't be checked, so it would store repeats.
 func TestTooLargeBatchDoesNotPassARule(t *testing.T) {
 	t.Parallel()
-	r := NewRig(t, ByHeader)
+	r := NewRig(t, ByHeader, NotFilling)
 	c, direct := r.Dial(t), r.Direct(t)
 	repeat := kmsg.Record{Value: []byte("a"), Headers: []kmsg.Header{{Key: "id", Value: []byte("1")}}}
 	Expect(t, "first", c.Produce(requestWith(1, packed(batches.Plain(), repeat)))[0].Code, 0)
@@ -111,7 +111,7 @@ func TestManyDeadLetters(t *testing.T) {
 // Kafka has no topic with such a name. The broker says so, and Oncegate keeps nothing of it.
 func TestTooLongTopicName(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t)
+	r := NewRuledRig(t, NotFilling)
 	req := ProduceRequest(9, 1, Plain(0, "a", Recent))
 	req.Topics[0].Topic = Topic + strings.Repeat("s", wire.MaxTopicName)
 	Expect(t, "answer", r.Dial(t).Produce(req), r.Direct(t).Produce(req))

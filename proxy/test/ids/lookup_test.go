@@ -225,10 +225,11 @@ func TestLookupOnACompactedTopicWithAStore(t *testing.T) {
 func TestLookupReadsAnOriginalAfterARestart(t *testing.T) {
 	t.Parallel()
 	state := stateIn(t.TempDir())
-	first := NewRig(t, ByHeader, state)
+	first := NewRig(t, ByHeader, state, NotFilling, DroppingConflicts)
 	write(t, first, "k=1#a")
 	first.Shutdown(t.Context())
-	expectAnswers(t, podOn(t, first.Broker, ByHeader, state), map[string]string{"k=1#a": "stored at 0, send", "k=2#a": "conflict at 0, send"})
+	next := podOn(t, first.Broker, ByHeader, state, NotFilling, DroppingConflicts)
+	expectAnswers(t, next, map[string]string{"k=1#a": "stored at 0, send", "k=2#a": "conflict at 0, send"})
 }
 
 // The store has the id, but a tombstone may lie in what is not read yet.

@@ -23,12 +23,12 @@ func refuseNext(r *Rig, code int16) {
 // twoGates returns two proxies that know the same ids. Without a store, they are the same.
 func twoGates(t *testing.T, shared bool) (a, b *Rig) {
 	if !shared {
-		a = NewRig(t, ByHeader)
+		a = NewRig(t, ByHeader, NotFilling)
 		return a, a
 	}
 	server := redis.Start(t)
-	a = NewRig(t, Sharing(t, server))
-	return a, NewRigBefore(t, a.Broker, a.Broker.ListenAddrs(), Sharing(t, server))
+	a = NewRig(t, Sharing(t, server), NotFilling)
+	return a, NewRigBefore(t, a.Broker, a.Broker.ListenAddrs(), Sharing(t, server), NotFilling)
 }
 
 // Kafka refuses a record. The corrected one has the same id, and belongs to another partition. It
@@ -136,7 +136,7 @@ func TestStoreThatIsDownCostsKafkaNothing(t *testing.T) {
 	t.Parallel()
 	broker, load := loadedBroker(t)
 	server := redis.Start(t)
-	r := NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server), impatient)
+	r := NewRigBefore(t, broker, broker.ListenAddrs(), Sharing(t, server), impatient, NotFilling)
 	c := r.Dial(t)
 	Expect(t, "first", c.Produce(ProduceRequest(9, 1, WithIDs(0, "1")))[0].Code, 0)
 	server.Kill()

@@ -33,7 +33,7 @@ func TestPrecautionHoldsOnANewTopic(t *testing.T) {
 func TestTopicBecomesCompacted(t *testing.T) {
 	t.Parallel()
 	InBubble(t, func(t *testing.T, b *Bubble) {
-		r := b.NewRig(ByHeader)
+		r := b.NewRig(ByHeader, NotFilling)
 		Expect(t, "the last value before", rerunJob(t, r, "j"), "1")
 		r.Broker.ControlKey(int16(kmsg.DescribeConfigs), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.Broker.KeepControl()

@@ -32,7 +32,7 @@ func TestRefusedIDInAnotherPartition(t *testing.T) {
 // ask for the topic, which may create it again.
 func TestIDsOfADeletedTopic(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t)
+	r := NewRuledRig(t, NotFilling)
 	c, req := r.Dial(t), ProduceRequest(9, 1, Plain(0, "a", Recent))
 	Expect(t, "first", c.Produce(req)[0].Code, 0)
 	r.Direct(t).Ask(&kmsg.DeleteTopicsRequest{Version: 4, TopicNames: []string{Topic}})

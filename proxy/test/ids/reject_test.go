@@ -75,7 +75,7 @@ func TestConflictIsRejected(t *testing.T) {
 // An id is only pending. Other content must not fill its slot. Once Kafka has refused the first, the id is free.
 func TestConflictWithAPendingID(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
-		r := NewRig(t, store, rejecting)
+		r := NewRig(t, store, rejecting, NotFilling)
 		c := r.Dial(t)
 		Expect(t, "another one", persist(r, t, Valued{Words: "x=1"}), 0)
 		refuseNext(r, InDoubt)

@@ -101,7 +101,7 @@ func TestProducerKeepsItsRuleAfterAnError(t *testing.T) {
 // Observe sees an id whose message is refused. Enforce must not take it for stored.
 func TestObservedIDsAreNotEnforced(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t, func(c *proxy.Config) { c.IDs.Rules[0].Observe = true })
+	r := NewRuledRig(t, NotFilling, func(c *proxy.Config) { c.IDs.Rules[0].Observe = true })
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, 10), nil, true })
 	Expect(t, "observed", r.Insist(t, Plain(0, "a", Recent)).Code, 10)
 	r.SetRules([]idtable.Rule{{Topics: Topic, By: records.ByContent}})

@@ -56,7 +56,7 @@ func TestSharedStoreIsDown(t *testing.T) {
 	t.Parallel()
 	for forward, want := range map[bool]int16{false: wire.RequestTimedOut, true: wire.None} {
 		server := redis.Start(t)
-		r := NewRig(t, Sharing(t, server), impatient, func(c *proxy.Config) { c.IDs.Forward = forward })
+		r := NewRig(t, Sharing(t, server), impatient, NotFilling, func(c *proxy.Config) { c.IDs.Forward = forward })
 		Expect(t, "first", r.Insist(t, WithIDs(0, "1")).Code, 0)
 		server.Kill()
 		Expect(t, "while it is down", r.Dial(t).Produce(ProduceRequest(9, 1, WithIDs(0, "2 3")))[0].Code, want)
@@ -128,7 +128,7 @@ func TestRuledBatchesFailInOrderOnTwoConnections(t *testing.T) {
 func TestSplitBatchOfEqualMessages(t *testing.T) {
 	t.Parallel()
 	for name, store := range map[string]func(*proxy.Config){"in memory": ByHeader, "shared": Sharing(t, redis.Start(t))} {
-		r := NewRig(t, store)
+		r := NewRig(t, store, NotFilling)
 		pid := r.Dial(t).ProducerID()
 		send := func(first int32, values string) int16 {
 			b := Plain(0, values, Recent)
@@ -148,7 +148,7 @@ func TestSplitBatchOfEqualMessages(t *testing.T) {
 func TestBatchInTwoSlots(t *testing.T) {
 	t.Parallel()
 	for _, mayRead := range []bool{true, false} {
-		r := NewRig(t, Sharing(t, redis.Start(t)))
+		r := NewRig(t, Sharing(t, redis.Start(t)), NotFilling)
 		var writes atomic.Int32
 		r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 			r.Broker.KeepControl()

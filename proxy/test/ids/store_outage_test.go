@@ -46,7 +46,7 @@ func sendAll(c *Client, all ...*kmsg.ProduceRequest) (codes func() []int16) {
 func TestBatchesWaitForTheStoreInTheirOrder(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	r := NewRig(t, Sharing(t, server), Patient)
+	r := NewRig(t, Sharing(t, server), Patient, NotFilling)
 	c := r.Dial(t)
 	Expect(t, "with the store", c.Produce(rows("k=a#1"))[0].Code, 0)
 	server.Kill()
@@ -63,7 +63,7 @@ func TestProducersThatWaitForTheStoreHoldUpNobodyElse(t *testing.T) {
 	t.Parallel()
 	const producers, size = 8, 100 << 10
 	server := redis.Start(t)
-	r := NewRig(t, Sharing(t, server), Patient, func(c *proxy.Config) { c.MemoryBudget = 6 * size })
+	r := NewRig(t, Sharing(t, server), Patient, NotFilling, func(c *proxy.Config) { c.MemoryBudget = 6 * size })
 	Expect(t, "with the store", r.Dial(t).Produce(rows("k=a#0"))[0].Code, 0)
 	server.Kill()
 	large := func(topic, id string) *kmsg.ProduceRequest {
@@ -99,13 +99,13 @@ func TestRuledBatchesFailBehindOneThatIsRefusedAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			server := redis.Start(t)
-			r := NewRig(t, Sharing(t, server), impatient)
+			r := NewRig(t, Sharing(t, server), impatient, NotFilling)
 			c := r.Dial(t)
 			p := Idempotent{PID: c.ProducerID()}
 			send := func(b Batch) int16 { return c.Produce(ProduceRequest(9, -1, b))[0].Code }
 			Expect(t, "with the store", r.Insist(t, p.Batch(0, "a")).Code, 0)
 			if elsewhere != "" {
-				other := NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), Sharing(t, server))
+				other := NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), Sharing(t, server), NotFilling)
 				Expect(t, "through the other one", other.Insist(t, p.Batch(1, elsewhere)).Code, 0)
 			}
 			next := int32(1 + len(elsewhere))
@@ -212,14 +212,14 @@ func TestIDsAreLookedUpAgainAfterTheWait(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
 	way := newBreaking(t, server)
-	r := NewRig(t, Sharing(t, way.Server), Patient)
+	r := NewRig(t, Sharing(t, way.Server), Patient, NotFilling)
 	c := r.Dial(t)
 	Expect(t, "first", c.Produce(rows("k=a#1"))[0].Code, 0)
 	way.breakAt("get oncegate:old:")
 	codes := sendAll(c, rows("k=a#1 j=b#2"))
 	awaitHeld(t, r)
 	server.Do(t, "flushall")
-	Expect(t, "the other one", podOn(t, r.Broker, Sharing(t, server)).Dial(t).Produce(rows("j=b#2"))[0].Code, 0)
+	Expect(t, "the other one", podOn(t, r.Broker, Sharing(t, server), NotFilling).Dial(t).Produce(rows("j=b#2"))[0].Code, 0)
 	way.isBroken.Store(false)
 	Expect(t, "codes", codes(), []int16{0})
 	Expect(t, "values", r.Values(t), "ab")
@@ -229,7 +229,7 @@ func TestALongOutageOfTheStoreGivesErrorsAtOnce(t *testing.T) {
 	t.Parallel()
 	const limit = 3 * time.Second
 	server := redis.Start(t)
-	r := NewRig(t, Sharing(t, server), func(c *proxy.Config) { c.GiveUp = limit })
+	r := NewRig(t, Sharing(t, server), NotFilling, func(c *proxy.Config) { c.GiveUp = limit })
 	c := r.Dial(t)
 	Expect(t, "with the store", c.Produce(rows("k=a#1"))[0].Code, 0)
 	began := time.Now()
@@ -301,7 +301,7 @@ func TestWhoDoesNotWaitForTheStore(t *testing.T) {
 	start := func(t *testing.T) (*Rig, *redis.Server, *Client) {
 		t.Parallel()
 		server := redis.Start(t)
-		r := NewRig(t, Sharing(t, server), func(c *proxy.Config) { c.GiveUp = time.Hour })
+		r := NewRig(t, Sharing(t, server), NotFilling, func(c *proxy.Config) { c.GiveUp = time.Hour })
 		c := r.Dial(t)
 		Expect(t, "with the store", c.Produce(rows("k=a#1"))[0].Code, 0)
 		return r, server, c

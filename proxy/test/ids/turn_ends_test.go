@@ -136,7 +136,7 @@ func TestDeadLetterOfAnOvertakenFirstTurn(t *testing.T) {
 // that turn all the same. Its message then loses its next slot to a rival.
 func TestDeadLetterAfterASuccessForOtherIDs(t *testing.T) {
 	t.Parallel()
-	r := lettersRig{Rig: NewRig(t, Sharing(t, redis.Start(t)), withDeadLetters), t: t}
+	r := lettersRig{Rig: NewRig(t, Sharing(t, redis.Start(t)), withDeadLetters, NotFilling), t: t}
 	audited.CreateTopic(t, audited.Client(t, r.Broker), deadTopic, 1, nil)
 	held := r.scriptWrites(InDoubt, 2, 4)
 	Expect(t, "the old slot", r.code(messages(0, "x", "1")), InDoubt)
