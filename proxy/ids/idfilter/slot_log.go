@@ -96,11 +96,12 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 // no idempotence. A retry would then fill the slot a second time, so such a slot is read before it is written.
 //
 // Brokers remember a producer id for a day, counted from its records' timestamps. They are trusted for half of that. The age
-// counts from the claim, or from the batch's timestamps if these are older. A retry with new timestamps hides how old those of
-// its first attempt were.
+// counts from the claim, or from the batch's timestamps if these are older. That has a limit: if a retry has new timestamps,
+// the old ones of its first attempt are not seen.
 func (s *Step) mayBeForgotten(batch *idtable.Batch, c *ids.Claim) bool {
 	age := time.Since(time.UnixMilli(min(c.At, batch.OldestTimestamp)))
-	return age > 12*time.Hour || s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
+	isUnknownToEmulator := s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
+	return age > 12*time.Hour || isUnknownToEmulator
 }
 
 func fingerprintsOf(all []ids.Record) []uint64 {

@@ -145,15 +145,16 @@ func (s *sharedStore) AddWriter(ctx context.Context, b *Batch) (isOpen bool, err
 // Tell takes the batch off the writers of a slot, if news says that no copy of it can be there. The ids can then become free, so
 // that a corrected message can be stored. Tell reports whether ending.Free has freed them.
 //
-// It ignores ending.Withdraw, which says that nothing was sent. Table.GiveUp leaves such slots when the batch fails.
+// It ignores ending.Withdraw: this turn has sent nothing, but the next may. If the batch fails instead, Table.GiveUp leaves the
+// slot.
 func (s *sharedStore) Tell(ctx context.Context, b *Batch, news ending.News) (isFree bool) {
 	switch c := b.Verdict.Claim; {
-	case news == ending.Release: // the batch is rejected or split before its write
+	case news == ending.Release: // nothing was sent, and nothing will be: the batch is rejected or split
 		s.release(ctx, b)
 	case news == ending.Free && c.Slot == b.NewSlot: // the broker has refused the write for good
 		// Only the new slot is freed. An older one may be filled by a version of Oncegate that does not count its writers.
 		return s.free(context.Background(), b, c.Slot, c.At)
-	case news == ending.Free, news == ending.Leave:
+	case news == ending.Free, news == ending.Leave: // refused in an older slot, or only for now: the ids stay pending
 		s.leave(b, c.Slot)
 	}
 	return false
@@ -210,10 +211,11 @@ func (s *sharedStore) changeWriters(
 }
 
 // Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one. Only b.Known takes the
-// slot for empty, and frees its ids. The server keeps them pending until a second copy is stored.
+// slot for empty, and frees its ids. The server keeps them pending until a second copy is stored. Otherwise another
+// Oncegate could store a record as a new value, and skip the repeats that must follow it.
 func (s *sharedStore) Abandon(b *Batch) int {
 	b.noteUnresolvedSlot()
-	s.table.SettleByFingerprints(b, nil, unknownOffset)
+	s.table.SettleByFingerprints(b, nil, unknownOffset) // as if the slot held nothing
 	return len(b.Verdict.Claim.Records())
 }
 
