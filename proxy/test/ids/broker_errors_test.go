@@ -104,7 +104,7 @@ func TestRefusedIDsAreForgotten(t *testing.T) {
 // forgotten after the window, like those of stored ones.
 func TestPendingIDsAreForgotten(t *testing.T) {
 	t.Parallel()
-	r := NewRuledRig(t)
+	r := NewRuledRig(t, NotFilling)
 	r.Broker.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) { return Refusal(req, InDoubt), nil, true })
 	Expect(t, "answer", r.Dial(t).Produce(ProduceRequest(9, 1, Plain(0, "ab", Recent)))[0].Code, InDoubt)
 	c := claimOf(r, t)

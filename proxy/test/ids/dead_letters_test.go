@@ -350,7 +350,7 @@ func TestDeadLetterOfAMessageOvertakenBeforeARestart(t *testing.T) {
 	t.Parallel()
 	for dead := range keepers {
 		t.Run(dead, func(t *testing.T) {
-			r := lettersRig{Rig: NewRig(t, ByHeader, keepers[dead]), t: t, dead: dead}
+			r := lettersRig{Rig: NewRig(t, ByHeader, keepers[dead], NotFilling), t: t, dead: dead}
 			audited.CreateTopic(t, audited.Client(t, r.Broker), dead, 1, forEver)
 			direct, b := r.Direct(t), messages(0, "B", "1")
 			b.PID, b.Epoch, b.First = direct.ProducerID(), 0, 0

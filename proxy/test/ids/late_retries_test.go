@@ -112,7 +112,7 @@ func TestIDsOfContentEndWithTheWindow(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
 	for age, want := range map[time.Duration]int64{time.Minute: 1, 2 * time.Hour: 2} {
-		r := NewRig(t, Sharing(t, server), func(c *proxy.Config) { c.IDs.Rules[0].By = records.ByContent })
+		r := NewRig(t, Sharing(t, server), NotFilling, DroppingConflicts, func(c *proxy.Config) { c.IDs.Rules[0].By = records.ByContent })
 		r.Insist(t, Plain(1, "x", Recent)) // now the topic's id is known
 		id, c, b := r.Kafka.Topics().ID([]byte(Topic), [16]byte{}), r.Direct(t), Plain(0, "a", Recent)
 		b.PID, b.Epoch, b.First = c.ProducerID(), 0, 0

@@ -167,9 +167,9 @@ func TestLookupNoticesAStoreThatIsEmptiedOrDown(t *testing.T) {
 func TestLookupDoesNotGuessWithoutTheOriginal(t *testing.T) {
 	t.Parallel()
 	server := redis.Start(t)
-	first := NewRig(t, Sharing(t, server), DroppingConflicts)
+	first := NewRig(t, Sharing(t, server), DroppingConflicts, NotFilling)
 	write(t, first, "k=1#a")
-	second := podOn(t, first.Broker, Sharing(t, server))
+	second := podOn(t, first.Broker, Sharing(t, server), NotFilling)
 	first.Broker.DeleteRecords(Topic, 0, 1)
 	awaitAnswer(t, second, "#a", "stored at 0, send")
 	expectAnswers(t, second, map[string]string{"k=1#a": "error"})

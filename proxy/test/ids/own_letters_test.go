@@ -154,7 +154,7 @@ func TestARetryInAnOldSlotIsNoConflict(t *testing.T) {
 func TestAMessageWhoseOriginalIsGoneIsAConflict(t *testing.T) {
 	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
 		for _, rule := range []idtable.Rule{{KeepsConflicts: true}, {RejectConflicts: true, Compare: "json:amount"}} {
-			r := lettersRig{Rig: NewRig(t, store, Ruled(idtable.Rule{Parts: "json:id", Compare: amountAndTime})), t: t, dead: ownTopic}
+			r := lettersRig{Rig: NewRig(t, store, Ruled(idtable.Rule{Parts: "json:id", Compare: amountAndTime}), NotFilling), t: t, dead: ownTopic}
 			pay(r.Rig, t, "a11")
 			pay(r.Rig, t, "b11")
 			r.Broker.DeleteRecords(Topic, 0, 1)
