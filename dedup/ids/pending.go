@@ -124,37 +124,3 @@ func (t *Table) claimOf(batch []Record) *Claim {
 	}
 	return nil
 }
-
-// countNew returns how many records Submit would write into a new slot. noneStored says that none of the
-// batch's ids is stored.
-func (t *Table) countNew(batch []Record, noneStored bool) (n int) {
-	if t.claimOf(batch) != nil {
-		return 0
-	}
-	// The ids are pending for a moment, so that each counts once.
-	for i := range batch {
-		id, stored := batch[i].ID, false
-		if !noneStored {
-			t.memory.warmToFind(toWarm(i, batch[i:]))
-			_, stored = t.find(id)
-		}
-		if id == (ID{}) {
-			n++
-			continue
-		}
-		if stored {
-			continue
-		}
-		wasFree := t.pending.set(id, &placeholderClaim)
-		if wasFree {
-			n++
-		}
-	}
-	for i := range batch {
-		t.pending.remove(batch[i].ID)
-	}
-	return n
-}
-
-// placeholderClaim stands for a real claim in countNew. It never changes.
-var placeholderClaim Claim
