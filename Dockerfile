@@ -18,7 +18,7 @@ ARG COMMIT=unknown
 ENV CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH
 RUN packaging/build.sh /oncegate "$VERSION" "$COMMIT"
 RUN packaging/licenses.sh /licenses
-# Any user can make the default STATE_DIR here, which is then private.
+# Any user can write to a volume that is mounted here for STATE_DIR. It is no default, since without a volume a kill can lose it.
 RUN mkdir -p /state/var/lib/oncegate && chmod 1777 /state/var/lib/oncegate
 
 # The image holds only the binary, CA certificates, licences and a directory for state. `make release` writes the
@@ -36,9 +36,6 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /licenses /licenses
 COPY --from=build /oncegate /oncegate
 COPY --from=build /state/ /
-ENV XDG_STATE_HOME=/var/lib
-# So the default for STATE_DIR works with a read-only root, and outlasts a container that Compose replaces.
-VOLUME /var/lib/oncegate
 # A number, not a name: for runAsNonRoot, Kubernetes can't look up a name, since
 # the image has no /etc/passwd.
 USER 65532:65532

@@ -99,8 +99,6 @@ func (r *release) image(architecture string, root fs.FS) (v1.Image, error) {
 func (r *release) config() v1.Config {
 	return v1.Config{
 		User:        "65532:65532",
-		Env:         []string{"XDG_STATE_HOME=/var/lib"},
-		Volumes:     map[string]struct{}{"/var/lib/oncegate": {}},
 		Entrypoint:  []string{"/oncegate"},
 		Healthcheck: &v1.HealthConfig{Test: []string{"CMD", "/oncegate", "check"}, Interval: 10 * time.Second, Timeout: 5 * time.Second},
 		Labels: map[string]string{
@@ -131,7 +129,7 @@ func (r *release) files(root fs.FS) ([]byte, error) {
 	for _, folder := range []string{"etc/", "etc/ssl/", "etc/ssl/certs/", "var/", "var/lib/"} {
 		add(tar.TypeDir, folder, 0o755, nil)
 	}
-	add(tar.TypeDir, "var/lib/oncegate/", 0o1777, nil) // any user can make the default STATE_DIR here
+	add(tar.TypeDir, "var/lib/oncegate/", 0o1777, nil) // any user can write to a volume that is mounted here for STATE_DIR
 	add(tar.TypeReg, "etc/ssl/certs/ca-certificates.crt", 0o644, authorities())
 	err := fs.WalkDir(root, "licenses", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {

@@ -91,11 +91,8 @@ func TestSameAsTheDockerfile(t *testing.T) {
 	c := (&release{version: "$VERSION", commit: "$COMMIT"}).config()
 	list := func(words []string) string { return strings.ReplaceAll(string(must(json.Marshal(words))), ",", ", ") }
 	want := map[string]bool{
-		"USER " + c.User: true, "ENV " + c.Env[0]: true, "ENTRYPOINT " + list(c.Entrypoint): true,
+		"USER " + c.User: true, "ENTRYPOINT " + list(c.Entrypoint): true,
 		fmt.Sprintf("HEALTHCHECK --interval=%v --timeout=%v CMD %s", c.Healthcheck.Interval, c.Healthcheck.Timeout, list(c.Healthcheck.Test[1:])): true,
-	}
-	for path := range c.Volumes {
-		want["VOLUME "+path] = true
 	}
 	for name, value := range c.Labels {
 		want[fmt.Sprintf("%s=%q", name, value)] = true
