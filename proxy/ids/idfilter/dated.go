@@ -1,11 +1,13 @@
 package idfilter
 
 import (
+	"slices"
 	"time"
 
 	"github.com/oncegate/oncegate/internal/kafka/kafkalog"
 	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/writer"
 	"github.com/oncegate/oncegate/proxy/writer/core"
 )
@@ -13,6 +15,16 @@ import (
 // This file dates a batch whose timestamps are in the future, or far in the past. The date is the time of the write, which goes
 // into the batch's base timestamp. Consumers still get the same timestamps. When ids are read back from the topic, the date says
 // how long to remember them. By the timestamps alone, they would be kept too long, or forgotten too early.
+
+// needsSlotForDate reports whether a batch without ids must go into a slot all the same, since only there does it get a date.
+// Undated, it would look as if it were written before the window, and hide the ids before it (refill.StartSearch).
+//
+// A batch of tombstones stays undated, since in a slot it would get no receipt for its retry. So does one for a topic that is
+// never read back, and one that would now have to wait for missing replicas.
+func (j *job) needsSlotForDate(batch *idtable.Batch) bool {
+	isValue := func(l records.Lacking) bool { return !l.Tombstone }
+	return j.cfg.IDs.NeedsDate(batch) && slices.ContainsFunc(batch.WithoutID, isValue) && !batch.LastValueCounts && !j.w.LacksReplicas
+}
 
 // writeDated writes a batch into a slot, with a date if it needs one, and returns the batch as it was sent. A date takes a few
 // bytes in each record, and maybe another codec. If the broker refuses the size or the codec, the batch is sent again undated.

@@ -32,16 +32,20 @@ func (j *job) mustWaitFor(wait refill.Wait) bool {
 	return wait.Briefly && j.mayWait() || wait.ForLost && j.prefersError()
 }
 
-// mustAwaitIDs reports whether the job's lookup must wait until the topic's ids are read. The rule WithoutIDs needs no ids.
+// needsTopicsIDs reports whether the job's verdict depends on the ids that its topic has. It does not under the rule WithoutIDs,
+// or if the batch takes a slot only for its date.
+func (j *job) needsTopicsIDs() bool { return j.batch.Rule != idtable.WithoutIDs && j.batch.NeedsSlot() }
+
+// mustAwaitIDs reports whether the job's lookup must wait until the topic's ids are read.
 func (j *job) mustAwaitIDs() bool {
-	return j.batch.Rule != idtable.WithoutIDs && j.mustWaitFor(j.cfg.IDs.WaitBeforeLookup(j.batch))
+	return j.needsTopicsIDs() && j.mustWaitFor(j.cfg.IDs.WaitBeforeLookup(j.batch))
 }
 
 // awaitIDs waits while the topic's ids are read into the store, so that the job's repeats are recognised. It returns nil when the
 // job may look its ids up, and errLateForIDs if the job may neither wait longer nor go on without them.
 func (j *job) awaitIDs() error {
 	isStalled := false
-	for pause := firstPoll; j.batch.Rule != idtable.WithoutIDs; pause = min(2*pause, longestPoll) {
+	for pause := firstPoll; j.needsTopicsIDs(); pause = min(2*pause, longestPoll) {
 		wait := j.cfg.IDs.WaitBeforeLookup(j.batch)
 		if !j.mustWaitFor(wait) {
 			break
@@ -75,7 +79,7 @@ func (j *job) beginWait() {
 // dropStaleLookup undoes the job's lookup if the store may have lacked ids when it answered. Repeats would otherwise count as
 // new. The job then waits, and looks its ids up again. A job that may neither wait longer nor fail keeps its lookup.
 func (j *job) dropStaleLookup() {
-	if j.batch.Rule == idtable.WithoutIDs {
+	if !j.needsTopicsIDs() {
 		return
 	}
 	wait, mayHaveLostIDs := j.cfg.IDs.WaitAfterLookup(j.batch) // a loss counts even if its ids are read again by now

@@ -1,15 +1,18 @@
 package ids_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/redis"
 )
 
 // aheadBy returns messages with these ids from a producer whose clock is ahead.
@@ -58,7 +61,42 @@ func TestIDsWithOldTimestampsAreReadBack(t *testing.T) {
 	})
 }
 
-// A message without an id gets no date, and nor does one that goes past Oncegate.
+// Without their own date, they would look like the history before the window, and the search for its start would end among them.
+func TestMessagesWithoutAnIDHideNoDatedOnes(t *testing.T) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
+		before, withoutIDs := NewRig(t, ByHeader), aheadBy(twoDaysAgo, strings.Repeat("- ", 1000))
+		for range 20 {
+			Expect(t, "the history", before.Direct(t).Produce(ProduceRequest(9, -1, withoutIDs))[0].Code, 0)
+		}
+		stored(t, before, aheadBy(twoDaysAgo, "a b c"))
+		for range 20 {
+			Expect(t, "messages without an id", stored(t, before, withoutIDs), 1000)
+		}
+		Expect(t, "repeats", stored(t, podOn(t, before.Broker, ByHeader, store, filling), aheadBy(twoDaysAgo, "a b c")), 0)
+	})
+}
+
+func TestADateMakesNoMessageWithoutAnIDNeedTheStore(t *testing.T) {
+	t.Parallel()
+	server := redis.Start(t)
+	r := NewRig(t, Sharing(t, server), impatient)
+	stored(t, r, aheadBy(twoDaysAgo, "a"))
+	server.Kill()
+	Expect(t, "a message with an id", r.Dial(t).Produce(ProduceRequest(9, 1, aheadBy(twoDaysAgo, "b")))[0].Code, wire.RequestTimedOut)
+	Expect(t, "messages without one", stored(t, r, aheadBy(twoDaysAgo, "- -")), 2)
+}
+
+func TestARetryWithoutIDsIsStoredOnceWithItsDate(t *testing.T) {
+	InBothStores(t, func(t *testing.T, store func(*proxy.Config)) {
+		r, sent := NewRig(t, ByHeader, store), aheadBy(twoDaysAgo, "- -")
+		r.TimeOut(t, r.Dial(t), sent)
+		Expect(t, "the retry", r.Insist(t, sent).Code, 0)
+		Expect(t, "the log's end", r.Direct(t).End(0), 2)
+		Expect(t, "equal messages", stored(t, r, sent), 2)
+	})
+}
+
+// A message that goes past Oncegate gets no date.
 func TestAnUndatedBatchHidesNoDatedOne(t *testing.T) {
 	t.Parallel()
 	before := NewRig(t, ByHeader)

@@ -4,7 +4,7 @@ package refill
 // begins at or before the offset that Kafka names.
 //
 // A batch that was written in the window proves that all later ones were, too. But a batch with old timestamps and no date proves
-// nothing: it may have no id, or have gone past Oncegate. So a binary search can end too early, and each result is
+// nothing: it may have gone past Oncegate, or have only tombstones. So a binary search can end too early, and each result is
 // checked by looking further back, in steps that double. That finds dated messages unless more undated ones follow them.
 
 // maxUndated limits the looks into a log without dates. A longer run of messages without a date hides the dates before it.
