@@ -33,7 +33,7 @@ func (p *Proxy) watchRareWriters() {
 func (p *Proxy) confirmFailures(now time.Time) {
 	failures := &p.stats.Messages.Failures
 	awaited := failures.AwaitingAttempt(now)
-	if len(awaited) == 0 || p.cfg.Cluster.Guarded() {
+	if len(awaited) == 0 || p.cfg.Cluster.LacksLogin() {
 		return
 	}
 	connected := make(map[counts.Target]bool)

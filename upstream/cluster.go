@@ -41,7 +41,7 @@ type Cluster struct {
 	links         links
 	watch         watchlist
 	leaders       leaderTable
-	guarded       atomic.Bool // see Guarded
+	guarded       atomic.Bool // see LacksLogin
 	leaseRefused  atomic.Bool // the last broker has given no producer id, so another is asked next
 	staleMetadata atomic.Bool // Refresh was called since the last refresh
 
@@ -79,7 +79,7 @@ func NewCluster(cfg Config, dialer *Dialer) *Cluster {
 }
 
 // Subscribe sets a function that gets the list of brokers, sorted by id, whenever a broker is added,
-// is removed or changes its address. It gets an empty list when the cluster turns out to be Guarded.
+// is removed or changes its address. It gets an empty list when the cluster turns out to want a login that Oncegate lacks.
 // It is not called concurrently. Subscribe must be called before Run.
 func (c *Cluster) Subscribe(f func([]Broker)) { c.onChange = f }
 
@@ -112,7 +112,7 @@ func (c *Cluster) wantedID() string {
 }
 
 // Ready returns a channel that is closed once the brokers are known, or once it is clear that
-// Oncegate can't ask for them (see Guarded).
+// Oncegate can't ask for them (see LacksLogin).
 func (c *Cluster) Ready() <-chan struct{} { return c.ready }
 
 // Err returns why the last attempt to learn the brokers failed, nil if it succeeded.
@@ -226,7 +226,7 @@ func (c *Cluster) recordResult(err error) {
 	case err == nil:
 		c.readyOnce.Do(func() { close(c.ready) })
 		c.reach.Answered()
-		if before != nil && !c.Guarded() {
+		if before != nil && !c.LacksLogin() {
 			c.cfg.Log.Info("Kafka answers", zap.Any("brokers", c.Brokers()))
 		}
 	case before == nil || before.Error() != err.Error():
@@ -236,7 +236,7 @@ func (c *Cluster) recordResult(err error) {
 
 // refreshMetadata asks any broker for the list of brokers and for the watched topics.
 func (c *Cluster) refreshMetadata() error {
-	if c.Guarded() {
+	if c.LacksLogin() {
 		return c.probeAny()
 	}
 	begin := lastBroker
@@ -245,7 +245,7 @@ func (c *Cluster) refreshMetadata() error {
 	}
 	names := c.watch.due(int64(time.Since(c.started) / c.cfg.RefreshInterval))
 	meta, err := askSome(c.life, c, c.wantedID(), begin, func(ctx context.Context, l *link) (overview, error) { return l.overview(ctx, names) })
-	if errors.Is(err, errReachable) && c.becomeGuarded() {
+	if errors.Is(err, errReachable) && c.becomeLacksLogin() {
 		return nil
 	}
 	if err != nil {

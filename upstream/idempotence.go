@@ -99,8 +99,8 @@ func (d *Dialer) Left(producerID int64, topic string, index int32, timestamp int
 	d.emulator.Left(producerID, topic, index, timestamp)
 }
 
-// SearchesByTime reports whether a retry may go unrecognised if the producer changes its timestamps.
+// EmulatorMayMissRetry reports whether a retry may go unrecognised if the producer changes its timestamps.
 // That is the case if Oncegate checks the sequences, and does not know the producer.
-func (d *Dialer) SearchesByTime(producerID int64) bool {
+func (d *Dialer) EmulatorMayMissRetry(producerID int64) bool {
 	return d.Emulates() && !d.emulator.IsNew(producerID)
 }

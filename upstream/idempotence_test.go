@@ -86,7 +86,7 @@ func TestLeaseFromTheStandIn(t *testing.T) {
 	cfg := Config{Idempotence: ByOncegate}
 	d := NewDialer(cfg)
 	id, _, err := NewCluster(cfg, d).LeaseProducerID("")
-	if err != nil || id%2 != 1 || d.SearchesByTime(id) || !d.SearchesByTime(7) {
-		t.Errorf("id %d, %v; searches by time: %t, and for an unknown id: %t", id, err, d.SearchesByTime(id), d.SearchesByTime(7))
+	if err != nil || id%2 != 1 || d.EmulatorMayMissRetry(id) || !d.EmulatorMayMissRetry(7) {
+		t.Errorf("id %d, %v; searches by time: %t, and for an unknown id: %t", id, err, d.EmulatorMayMissRetry(id), d.EmulatorMayMissRetry(7))
 	}
 }

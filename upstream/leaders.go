@@ -56,7 +56,7 @@ func (b leaderBrokers) LookUp(ctx context.Context, q leaders.Question) (leaders.
 
 func (b leaderBrokers) KnownLeader(topic string, index int32) (id int32, addr string, ok bool) {
 	known := b.c.leaders.get(topic)
-	if b.c.Guarded() || known.IsInDoubt || len(known.Leaders) == 0 {
+	if b.c.LacksLogin() || known.IsInDoubt || len(known.Leaders) == 0 {
 		return 0, "", false
 	}
 	id, ok = b.c.Leader(topic, index)

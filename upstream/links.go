@@ -226,7 +226,7 @@ const (
 // askSome asks a broker of the cluster with the id wanted, "" for any. If that broker fails or
 // is slow, it asks the next one.
 func askSome[T any](ctx context.Context, c *Cluster, wanted string, begin firstBroker, call linkCall[T]) (resp T, err error) {
-	if c.Guarded() {
+	if c.LacksLogin() {
 		return resp, errGuarded
 	}
 	if c.life.Err() != nil {

@@ -18,14 +18,14 @@ import (
 // errGuarded is the error of all other requests that Oncegate would send in that case.
 var errGuarded = errors.New("the brokers ask for SASL, and UPSTREAM_SASL_MECHANISM is not set")
 
-// Guarded reports whether the brokers ask for SASL, and Oncegate has no credentials for them.
+// LacksLogin reports whether the brokers ask for SASL, and Oncegate has no credentials for them.
 // Err then only tells whether one of them can be reached.
-func (c *Cluster) Guarded() bool { return c.guarded.Load() }
+func (c *Cluster) LacksLogin() bool { return c.guarded.Load() }
 
 // Observe learns the brokers from a response to a client, if Oncegate can't ask for them
 // itself.
 func (c *Cluster) Observe(brokers []Broker) {
-	if !c.Guarded() || len(brokers) == 0 {
+	if !c.LacksLogin() || len(brokers) == 0 {
 		return
 	}
 	brokers = slices.Clone(brokers)
@@ -35,8 +35,8 @@ func (c *Cluster) Observe(brokers []Broker) {
 }
 
 // becomeGuarded checks whether a refresh has failed because the brokers ask for SASL. If so, it makes
-// the cluster Guarded and reports true.
-func (c *Cluster) becomeGuarded() bool {
+// LacksLogin true, and reports true.
+func (c *Cluster) becomeLacksLogin() bool {
 	if c.cfg.SASL.Mechanism != "" {
 		return false
 	}

@@ -19,8 +19,8 @@ func TestGuardedBrokers(t *testing.T) {
 		cfg.RefreshInterval = 50 * time.Millisecond
 		c := run(t, cfg)
 		ready(t, c)
-		if !c.Guarded() || c.Err() != nil || len(c.Brokers()) != 0 {
-			t.Fatalf("guarded %v, %v, brokers %v", c.Guarded(), c.Err(), c.Brokers())
+		if !c.LacksLogin() || c.Err() != nil || len(c.Brokers()) != 0 {
+			t.Fatalf("guarded %v, %v, brokers %v", c.LacksLogin(), c.Err(), c.Brokers())
 		}
 		if n := warnings(logs, "clients log in to the brokers themselves"); n != 1 {
 			t.Errorf("%d messages", n)
@@ -54,13 +54,13 @@ func TestUnguardedBrokers(t *testing.T) {
 	ready(t, open)
 	before := open.Brokers()
 	open.Observe([]Broker{{ID: 7, Addr: "b:1"}})
-	if open.Guarded() || !slices.Equal(open.Brokers(), before) {
-		t.Errorf("guarded %v, brokers %v", open.Guarded(), open.Brokers())
+	if open.LacksLogin() || !slices.Equal(open.Brokers(), before) {
+		t.Errorf("guarded %v, brokers %v", open.LacksLogin(), open.Brokers())
 	}
 	cfg, _ = configFor(t, fake.UnusedAddr(t))
 	gone := run(t, cfg)
 	eventually(t, "a reason", func() bool { return !errors.Is(gone.Err(), errNotReady) })
-	if gone.Guarded() {
+	if gone.LacksLogin() {
 		t.Error("guarded, though nothing is there")
 	}
 }

@@ -34,7 +34,7 @@ type Memory struct {
 	tag       int
 	added     uint64
 	dropped   uint64
-	since     int64 // see AddedSince
+	since     int64 // see SetCompleteSince
 	droppedAt int64 // when the newest id was stored that was dropped
 }
 
@@ -60,11 +60,11 @@ func (m *Memory) Added() uint64 { return m.added }
 // Dropped returns how many ids were forgotten for lack of room.
 func (m *Memory) Dropped() uint64 { return m.dropped }
 
-// Whole returns the time since which no stored id is missing, except those whose window is over.
-func (m *Memory) Whole() int64 { return max(m.since, m.droppedAt) }
+// CompleteSince returns the time since which no stored id is missing, except those whose window is over.
+func (m *Memory) CompleteSince() int64 { return max(m.since, m.droppedAt) }
 
-// AddedSince records that all ids were added that were stored since a time. See Whole.
-func (m *Memory) AddedSince(at int64) { m.since = at }
+// SetCompleteSince records that all ids were added that were stored since a time. See CompleteSince.
+func (m *Memory) SetCompleteSince(at int64) { m.since = at }
 
 // SetTime sets when the next ids count as stored. It may go back, for ids that were stored earlier.
 func (m *Memory) SetTime(at int64) { m.now = at }

@@ -70,7 +70,7 @@ func (d *memoryDialogue) run(t *testing.T, td *datadriven.TestData) string {
 	known := slices.DeleteFunc(slices.Clone(d.words), func(word string) bool { _, ok := d.m.Find(parse(word).ID); return !ok })
 	text := strings.TrimSpace("known: "+strings.Join(known, " ")) + "\n"
 	for _, s := range d.m.Shares() {
-		text += fmt.Sprintf("%c: %d keys, %d dropped, whole since %d\n", rune(s.ID), s.Len(), s.Dropped(), s.Whole()/1000)
+		text += fmt.Sprintf("%c: %d keys, %d dropped, whole since %d\n", rune(s.ID), s.Len(), s.Dropped(), s.CompleteSince()/1000)
 	}
 	return text
 }
@@ -114,7 +114,7 @@ func TestMemory(t *testing.T) {
 						sizes[ruleOf(s)]++
 					}
 					i := slices.IndexFunc(list, func(s stored) bool { return ruleOf(s) == slices.Index(sizes, slices.Max(sizes)) })
-					if whole := m.Shares()[ruleOf(list[i])].Whole(); whole < list[i].now {
+					if whole := m.Shares()[ruleOf(list[i])].CompleteSince(); whole < list[i].now {
 						rt.Fatalf("whole since %d, but a key of %d was dropped", whole, list[i].now)
 					}
 					list = slices.Delete(list, i, i+1)

@@ -28,7 +28,7 @@ type producerSequence struct {
 	firsts [5]int32
 	stored uint8 // how many of them are set
 
-	gap   bool   // the last batch was Early (see Resume)
+	gap   bool   // the last batch was Early (see NoteGap)
 	early int32  // its first sequence
 	link  uint64 // and its connection
 }
@@ -76,12 +76,12 @@ func (o *Order) Check(p Producer, epoch int16, first int32, now uint32) Standing
 	return InOrder
 }
 
-// Resume closes the gap before an Early batch, once it is clear that the missing batches went through another Oncegate. It
+// NoteGap closes the gap before an Early batch, once it is clear that the missing batches went through another Oncegate. It
 // must be called exactly once for each Early batch, and ignores all others.
 //
 // After an error, a client goes back to the oldest batch that it still has. If that one is Early, too, the missing ones will
 // never come. That holds only within one connection: an old one may still deliver the same batches.
-func (o *Order) Resume(p Producer, epoch int16, first int32, link uint64) {
+func (o *Order) NoteGap(p Producer, epoch int16, first int32, link uint64) {
 	at, known := o.next[p]
 	if o.SeesAll || !known || at.epoch != epoch || !sequence.After(first, at.next) {
 		return

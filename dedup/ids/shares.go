@@ -32,12 +32,12 @@ func (s *Share) Len() int { return s.len }
 // Dropped returns how many ids were forgotten for lack of room.
 func (s *Share) Dropped() uint64 { return s.dropped }
 
-// Whole returns the time since which no stored id of the rule is missing. That may be before its window
+// CompleteSince returns the time since which no stored id of the rule is missing. That may be before its window
 // begins.
-func (s *Share) Whole() int64 { return max(s.since, s.forgot) }
+func (s *Share) CompleteSince() int64 { return max(s.since, s.forgot) }
 
-// AddedSince records that all ids were added which were stored since a time. Earlier ones may be missing.
-func (s *Share) AddedSince(at int64) { s.since = at }
+// SetCompleteSince records that all ids were added which were stored since a time. Earlier ones may be missing.
+func (s *Share) SetCompleteSince(at int64) { s.since = at }
 
 // Oldest returns when its oldest id was stored, to the second, or ForEver if it has none.
 func (s *Share) Oldest() int64 {
@@ -81,7 +81,7 @@ func (m *Memory) SetRules(all []Terms, ruleOf func(topic string) int, now int64)
 	for i, terms := range all {
 		s := &Share{Terms: terms, since: now}
 		if old := before[terms.ID]; old != nil {
-			s.since, s.dropped = old.Whole(), old.dropped
+			s.since, s.dropped = old.CompleteSince(), old.dropped
 		}
 		m.shares[i] = s
 	}
@@ -90,7 +90,7 @@ func (m *Memory) SetRules(all []Terms, ruleOf func(topic string) int, now int64)
 		t.share = m.shareOf(t.Name, old.Window)
 		t.share.len += t.len
 		if t.share.ID != old.ID {
-			t.share.since = max(t.share.since, old.Whole())
+			t.share.since = max(t.share.since, old.CompleteSince())
 		}
 	}
 	for _, r := range runs {

@@ -30,15 +30,15 @@ func (w *world) endTurn(c *client, outcome ending.Outcome) {
 	}
 	end, claim := ending.Of(ending.Turn{Outcome: outcome, OwnsSlot: c.ownsSlot}), c.verdict.Claim
 	switch news := end.News; {
-	case news == ending.Nothing:
+	case news == ending.MayBeStored:
 		w.judgeRecords(c, end)
 	case w.store == nil:
 		if claim != nil {
 			w.table.Refused(claim)
 		}
-	case news == ending.Release && c.unused, news == ending.Free && c.ownsSlot:
+	case news == ending.WillSendNothing && c.unused, news == ending.WasRefusedForGood && c.ownsSlot:
 		w.free(c)
-	case news == ending.Leave, news == ending.Free:
+	case news == ending.WasRefused, news == ending.WasRefusedForGood:
 		w.leave(claim.Slot)
 	}
 }

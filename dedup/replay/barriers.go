@@ -75,7 +75,7 @@ func Merge(shared, own Barrier) Barrier {
 }
 
 // IsRetriedTombstone reports whether a record without an id is known. Only an idempotent producer's retry can be.
-func (r *Record) IsRetriedTombstone() bool { return r.Deletes && r.State != New }
+func (r *Record) IsRetriedTombstone() bool { return r.IsOldWithoutID && r.State != New }
 
 // followsOld reports whether record i is a repeat, and an old record is stored after it.
 //
@@ -89,8 +89,8 @@ func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool)
 	// old means something only if isInBatch is set.
 	index, isInBatch := f.old[r.RecordKey]
 	old := &f.batch.Records[index]
-	if r.Deletes { // its retry is skipped, unless an earlier record of the batch lands after it
-		return AfterTombstone, r.State == Stored && isInBatch && (!old.Deletes || old.State != Stored || r.From < old.From)
+	if r.IsOldWithoutID { // its retry is skipped, unless an earlier record of the batch lands after it
+		return AfterTombstone, r.State == Stored && isInBatch && (!old.IsOldWithoutID || old.State != Stored || r.From < old.From)
 	}
 	// A new record is written anyway. And the place of a repeat does not matter if the batch deletes its record key later.
 	if !inBatch.isKnown(i) || inBatch.isDeletedLater(i) {
@@ -120,7 +120,7 @@ func (f *Findings) followsOld(i int, inBatch *lookAhead) (_ Cause, isAgain bool)
 	}
 	// The batch is about to write the old record, which then lies after every copy. Only its own repeat may be skipped.
 	cause := AfterOldValue
-	if old.Deletes {
+	if old.IsOldWithoutID {
 		cause = AfterTombstone
 	}
 	return cause, r.ID != old.ID
@@ -152,7 +152,7 @@ func (m *Memory) EarlyOpenings(b Batch) []Change {
 	m.count++
 	f := Findings{batch: b, token: m.count}
 	for i, r := range b.Records {
-		if r.Deletes && r.RecordKey != 0 {
+		if r.IsOldWithoutID && r.RecordKey != 0 {
 			put(&f.old, r.RecordKey, i)
 		}
 	}
@@ -179,7 +179,7 @@ func (m *Memory) LateClosing(recordKey uint64, offset int64) Change {
 func (f *Findings) openings(withTombstones bool) []Change {
 	all := f.openRewrites()
 	for recordKey, i := range f.old {
-		if withTombstones || !f.batch.Records[i].Deletes {
+		if withTombstones || !f.batch.Records[i].IsOldWithoutID {
 			all = append(all, Change{RecordKey: recordKey, Token: f.token, By: f.stampOf(i)})
 		}
 	}
@@ -191,7 +191,7 @@ func (f *Findings) closings(w Written) []Change {
 	for recordKey, i := range f.old {
 		r := &f.batch.Records[i]
 		c := Change{RecordKey: recordKey, Token: f.token, Closes: true, End: w.endOf(i), Last: r.ID, slot: r.Slot}
-		if r.Deletes {
+		if r.IsOldWithoutID {
 			c.Last = ID{}
 		}
 		if n, isEnded := f.ending[recordKey]; isEnded {

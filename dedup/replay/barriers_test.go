@@ -21,7 +21,7 @@ func TestRetryBySequenceIsNoReplay(t *testing.T) {
 				b := Batch{By: by}
 				b.By.Sequence += int32(first)
 				for i := first; i < first+size; i++ {
-					r := Record{RecordKey: 1, ID: ID{uint64(i + 1)}, Deletes: i == 1, State: c.state, From: int64(i), Barrier: barrier}
+					r := Record{RecordKey: 1, ID: ID{uint64(i + 1)}, IsOldWithoutID: i == 1, State: c.state, From: int64(i), Barrier: barrier}
 					if c.state == Pending {
 						r.From, r.Slot = 0, 5
 					}
@@ -80,7 +80,7 @@ func TestNewValueEndsABarrier(t *testing.T) {
 // The retry of a repeat has a pending tombstone of another record key behind it. That proves nothing for the repeat.
 func TestPendingTombstoneSparesNoOtherRecordKey(t *testing.T) {
 	repeat := Record{RecordKey: 1, ID: ID{1}, State: Stored, Barrier: Barrier{End: 2, By: Stamp{ProducerID: 7}}}
-	tombstone := Record{RecordKey: 2, ID: ID{2}, Deletes: true, State: Pending, Slot: 5}
+	tombstone := Record{RecordKey: 2, ID: ID{2}, IsOldWithoutID: true, State: Pending, Slot: 5}
 	b := Batch{By: Stamp{ProducerID: 7, Sequence: 1}, Records: []Record{repeat, tombstone}}
 	if again := NewMemory(10, 100).FindRepeats(b).Again; len(again) != 1 {
 		t.Errorf("stored again: %+v", again)

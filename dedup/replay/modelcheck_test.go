@@ -64,7 +64,7 @@ func (c *cluster) start(n int) {
 func (c *cluster) batchOf(g *gate, ids []uint64) Batch {
 	b := Batch{By: Stamp{ProducerID: -1}, Sender: 1, NoPrecaution: !c.precaution}
 	for _, id := range ids {
-		r := Record{RecordKey: 1, ID: ID{id}, Deletes: id == 0, Barrier: g.own}
+		r := Record{RecordKey: 1, ID: ID{id}, IsOldWithoutID: id == 0, Barrier: g.own}
 		if offset, isStored := c.stored[id]; c.pending[id] {
 			r.State, r.Slot = Pending, id
 		} else if isStored {

@@ -36,7 +36,7 @@ func (f *Findings) noteWrite(i int, isOld bool) {
 		return
 	case !follows:
 		one.before = -1
-	case f.batch.Records[f.writes[before].index].Deletes:
+	case f.batch.Records[f.writes[before].index].IsOldWithoutID:
 		one.cause = AfterTombstone
 	}
 	put(&f.lastWrite, recordKey, len(f.writes))
@@ -65,7 +65,7 @@ func (f *Findings) Defer() (kept []Again) {
 	next := 0
 	for _, again := range f.Again {
 		r := &f.batch.Records[again.Index]
-		if r.Deletes || r.State != Pending {
+		if r.IsOldWithoutID || r.State != Pending {
 			kept = append(kept, again)
 			continue
 		}
@@ -147,7 +147,7 @@ func (f *Findings) FindRaced(stateOf func(i int) (_ State, offset int64)) (all [
 			ends[n] = unknownEnd
 		}
 		isStored[n] = state == Stored && !isRaced
-		isDue[n] = isRaced || state == New && f.batch.Records[one.index].Deletes
+		isDue[n] = isRaced || state == New && f.batch.Records[one.index].IsOldWithoutID
 	}
 	f.notePassed(isStored, isDue)
 	return all
@@ -171,10 +171,10 @@ func (f *Findings) findEarlyTombstones(stateOf func(i int) (State, int64), inBat
 	var more []write
 	for i := range f.batch.Records {
 		r := &f.batch.Records[i]
-		if r.RecordKey != 0 && (r.Deletes || inBatch.isDeletedLater(i)) {
+		if r.RecordKey != 0 && (r.IsOldWithoutID || inBatch.isDeletedLater(i)) {
 			if state, _ := stateOf(i); state != Stored {
 				hasGap[r.RecordKey] = true
-			} else if r.Deletes && hasGap[r.RecordKey] {
+			} else if r.IsOldWithoutID && hasGap[r.RecordKey] {
 				isEarly[i], hasEarly[r.RecordKey] = true, true
 			}
 		}

@@ -39,7 +39,7 @@ func TestValuesThatAnotherProducerStoresMeanwhile(t *testing.T) {
 		"a value's offset is unknown":  {[]int64{1, 2, 3, NoOffset, 0}, []int{3}},
 	} {
 		f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: -1}, Records: []Record{
-			{RecordKey: 1, ID: ID{1}}, {RecordKey: 1, Deletes: true}, {RecordKey: 1, ID: ID{2}}, {RecordKey: 1, ID: ID{3}}, {RecordKey: 2, ID: ID{4}},
+			{RecordKey: 1, ID: ID{1}}, {RecordKey: 1, IsOldWithoutID: true}, {RecordKey: 1, ID: ID{2}}, {RecordKey: 1, ID: ID{3}}, {RecordKey: 2, ID: ID{4}},
 		}})
 		if got := racedAt(f, c.offsets...); !slices.Equal(got, c.want) {
 			t.Errorf("%s: the records %v are stored again, want %v", name, got, c.want)
@@ -109,8 +109,8 @@ func TestCopyInAnUnreadSlot(t *testing.T) {
 // A retry has two tombstones that are stored, each before a value. The first value is not stored yet.
 func TestTombstoneThatIsStoredTooEarly(t *testing.T) {
 	f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: 1}, Records: []Record{
-		{RecordKey: 1, ID: ID{1}, Deletes: true, State: Stored, From: 3}, {RecordKey: 1, ID: ID{2}},
-		{RecordKey: 1, ID: ID{3}, Deletes: true, State: Stored, From: 4}, {RecordKey: 1, ID: ID{4}, State: Stored, From: 5},
+		{RecordKey: 1, ID: ID{1}, IsOldWithoutID: true, State: Stored, From: 3}, {RecordKey: 1, ID: ID{2}},
+		{RecordKey: 1, ID: ID{3}, IsOldWithoutID: true, State: Stored, From: 4}, {RecordKey: 1, ID: ID{4}, State: Stored, From: 5},
 	}})
 	if got := racedAt(f, 3, isFree, 4, 5); !slices.Equal(got, []int{2, 3}) {
 		t.Errorf("the records %v are stored again, want the second tombstone and its value", got)
@@ -119,7 +119,7 @@ func TestTombstoneThatIsStoredTooEarly(t *testing.T) {
 
 // A tombstone lies at an unknown offset. The value after it is stored again, but only once.
 func TestUnknownOffsetCausesOneCopy(t *testing.T) {
-	f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: -1}, Records: []Record{{RecordKey: 1, Deletes: true}, {RecordKey: 1, ID: ID{1}}}})
+	f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: -1}, Records: []Record{{RecordKey: 1, IsOldWithoutID: true}, {RecordKey: 1, ID: ID{1}}}})
 	if first, second := racedAt(f, NoOffset, 3), racedAt(f, NoOffset, 4); first == nil || second != nil {
 		t.Errorf("the records %v are stored again, and then %v", first, second)
 	}
@@ -128,7 +128,7 @@ func TestUnknownOffsetCausesOneCopy(t *testing.T) {
 // A new value is written beside a tombstone. The tombstone's batch fails first, and may lie after the value.
 func TestFailedBatchKeepsItsBarrierOpen(t *testing.T) {
 	m, none := NewMemory(10, 100), Stamp{ProducerID: -1}
-	tombstone := m.FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, Deletes: true}}})
+	tombstone := m.FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, IsOldWithoutID: true}}})
 	barrier := Barrier{}.With(tombstone.Openings()[0])
 	value := m.FindRepeats(Batch{By: none, Records: []Record{{RecordKey: 1, ID: ID{1}, Barrier: barrier}}})
 	barrier = barrier.With(m.Reopenings(tombstone)[0])

@@ -39,14 +39,14 @@ const NoOffset = -1
 
 // Record is a record of a batch.
 type Record struct {
-	RecordKey uint64 // a digest of its topic and record key; 0 if the record does not matter
-	ID        ID
-	Deletes   bool // it has no id, and deletes or replaces the value of its record key
-	State     State
-	From      int64    // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
-	Slot      uint64   // a digest of the slot in which it is pending; 0 for another State
-	Barrier   Barrier  // of its record key; if State is New, only what this process has made of it
-	Rewrites  *Barrier // the barrier of its RewritesKey; nil if State is New, or the batch has no producer id
+	RecordKey      uint64 // a digest of its topic and record key; 0 if the record does not matter
+	ID             ID
+	IsOldWithoutID bool // it has no id, and deletes or replaces the value of its record key
+	State          State
+	From           int64    // the lowest offset that its earlier copy can have in the batch's partition; unused if State is New
+	Slot           uint64   // a digest of the slot in which it is pending; 0 for another State
+	Barrier        Barrier  // of its record key; if State is New, only what this process has made of it
+	Rewrites       *Barrier // the barrier of its RewritesKey; nil if State is New, or the batch has no producer id
 }
 
 // Batch is a batch that is about to be stored.
@@ -150,7 +150,7 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 			f.Again = append(f.Again, Again{Index: i, Cause: cause})
 			r.Slot = 0 // it lands after what is still pending there
 
-			if r.Deletes { // for the records after it, it is written like any other tombstone
+			if r.IsOldWithoutID { // for the records after it, it is written like any other tombstone
 				r.State = New
 			}
 		}
@@ -159,7 +159,7 @@ func (m *Memory) FindRepeats(b Batch) *Findings {
 			put(&f.rewritten, r.RecordKey, i)
 		}
 		isKnown, isUnchecked := inBatch.isKnown(i), r.ID == ID{} && b.Sender != 0
-		isOld := isAgain || r.Deletes || isUnchecked || !isKnown && isUnresolved
+		isOld := isAgain || r.IsOldWithoutID || isUnchecked || !isKnown && isUnresolved
 		f.noteRecord(i, isOld, isKnown)
 		if isAgain || !isKnown || r.State == Pending {
 			f.noteWrite(i, isOld)
@@ -229,7 +229,7 @@ func (l *lookAhead) isDeletedLater(i int) bool {
 	if l.lastDelete == nil {
 		l.lastDelete = make(map[uint64]int)
 		for n, r := range l.records {
-			if r.Deletes {
+			if r.IsOldWithoutID {
 				l.lastDelete[r.RecordKey] = n
 			}
 		}

@@ -31,7 +31,7 @@ func newWorld(size int) *world {
 func (w *world) batchOf(sender uint64, all []message) Batch {
 	b := Batch{Partition: 1, By: Stamp{ProducerID: -1}, Sender: sender, NoPrecaution: w.noPrecaution}
 	for _, m := range all {
-		r := Record{RecordKey: m.row, ID: ID{m.id}, Deletes: m.id == 0, Barrier: w.barriers[m.row]}
+		r := Record{RecordKey: m.row, ID: ID{m.id}, IsOldWithoutID: m.id == 0, Barrier: w.barriers[m.row]}
 		if offset, ok := w.known[m.id]; ok {
 			r.State, r.From = Stored, offset
 		}

@@ -19,7 +19,7 @@ func RewritesKey(recordKey uint64, producerID int64) uint64 {
 func (f *Findings) followsRewrite(i int) bool {
 	r, at := &f.batch.Records[i], f.stampOf(i)
 	m := r.Rewrites
-	if m == nil || !r.Deletes || !m.IsLive() {
+	if m == nil || !r.IsOldWithoutID || !m.IsLive() {
 		return false
 	}
 	isLast := m.By == at && r.From == m.End-1

@@ -27,7 +27,7 @@ func TestRetryWithoutAnIDFollowsARewrite(t *testing.T) {
 			barriers[change.RecordKey] = barriers[change.RecordKey].With(change)
 		}
 
-		retry := Record{RecordKey: c.recordKey, ID: ID{2}, Deletes: true, State: Stored, From: c.from}
+		retry := Record{RecordKey: c.recordKey, ID: ID{2}, IsOldWithoutID: true, State: Stored, From: c.from}
 		retry.Rewrites = new(barriers[RewritesKey(c.recordKey, c.by.ProducerID)])
 		if isAgain := NewMemory(10, 200).FindRepeats(Batch{By: c.by, Records: []Record{retry}}).Again != nil; isAgain != c.isAgain {
 			t.Errorf("%s: stored again is %v", name, isAgain)
@@ -54,7 +54,7 @@ func TestRetryAfterAFailedRewrite(t *testing.T) {
 	for open, want := range map[uint64]int{0: 0, 1: 1} {
 		rewrites := &Barrier{Open: open, By: Stamp{ProducerID: 1, Sequence: 1}}
 		f := NewMemory(10, 100).FindRepeats(Batch{By: Stamp{ProducerID: 1}, Records: []Record{
-			{RecordKey: 1, ID: ID{1}, Deletes: true, State: Stored, From: 3, Rewrites: rewrites},
+			{RecordKey: 1, ID: ID{1}, IsOldWithoutID: true, State: Stored, From: 3, Rewrites: rewrites},
 			{RecordKey: 1, ID: ID{2}, State: Stored, From: 4, Rewrites: rewrites},
 		}})
 		if len(f.Again) != want {

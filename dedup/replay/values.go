@@ -32,7 +32,7 @@ type attempt struct {
 // says that it is a repeat which may be stored again for another reason.
 func (m *Memory) checkValues(f *Findings, i int, isWritten bool, inBatch *lookAhead) (_ Cause, isAgain bool) {
 	b, r := &f.batch, &f.batch.Records[i]
-	if b.Sender == 0 || b.NoPrecaution || r.Deletes {
+	if b.Sender == 0 || b.NoPrecaution || r.IsOldWithoutID {
 		return 0, false
 	}
 	key, number, at := entryKey{r.RecordKey, b.Sender}, f.numberOf(i), f.stampOf(i)

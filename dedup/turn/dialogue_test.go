@@ -103,18 +103,18 @@ func (d *dialogue) recordOf(word string) ids.Record {
 // player plays one job. It implements Facts.
 type player struct {
 	*dialogue
-	name          string
-	words         []string
-	hasOlderOwner bool
-	job           Job
-	reserved      []ids.Slot
+	name             string
+	words            []string
+	isSlotOfOlderJob bool
+	job              Job
+	reserved         []ids.Slot
 
 	turn    Turn
 	verdict ids.Verdict
 }
 
 func (d *dialogue) newPlayer(t *testing.T, td *datadriven.TestData) *player {
-	p := &player{dialogue: d, name: fmt.Sprint("#", len(d.jobs)+1), hasOlderOwner: td.HasArg("older-owner")}
+	p := &player{dialogue: d, name: fmt.Sprint("#", len(d.jobs)+1), isSlotOfOlderJob: td.HasArg("older-owner")}
 	d.jobs = append(d.jobs, p)
 	j := &p.job
 	*j = Job{Rule: d.rule, Parts: []int32{0}, Acks0: td.HasArg("acks0"), HasOwnLogin: td.HasArg("own-login")}
@@ -208,7 +208,7 @@ func (p *player) finish(step Step) {
 	switch step.Kind {
 	case Acknowledge:
 		p.end("is acknowledged")
-	case AwaitOwner:
+	case AwaitOlderJob:
 		p.end("waits for the slot's owner")
 	case AvoidSlot:
 		p.end("avoids the slot")
@@ -224,18 +224,18 @@ func (p *player) finish(step Step) {
 }
 
 var newsTexts = map[ending.News]string{
-	ending.Withdraw: ", and never was a writer",
-	ending.Release:  ", and releases its ids",
-	ending.Leave:    ", and is a writer no longer",
-	ending.Free:     ", and frees the slot's ids",
+	ending.SentNothing:       ", and never was a writer",
+	ending.WillSendNothing:   ", and releases its ids",
+	ending.WasRefused:        ", and is a writer no longer",
+	ending.WasRefusedForGood: ", and frees the slot's ids",
 }
 
 func (p *player) end(how string) {
 	news := p.turn.End()
-	if again := p.turn.End(); again != ending.Nothing {
+	if again := p.turn.End(); again != ending.MayBeStored {
 		p.say("tells the store twice")
 	}
-	if p.verdict.Claim == nil || news == ending.Nothing {
+	if p.verdict.Claim == nil || news == ending.MayBeStored {
 		p.say("%s", how)
 		return
 	}
@@ -348,10 +348,10 @@ func namesIn(flags any) string {
 	return cmp.Or(strings.Join(names, "+"), "no other digest or offset")
 }
 
-func (p *player) OwnsSlot() bool      { return p.HasReserved() }
-func (p *player) HasReserved() bool   { return slices.Contains(p.reserved, p.verdict.Claim.Slot) }
-func (p *player) HasOlderOwner() bool { return p.hasOlderOwner }
-func (p *player) MayHaveLost() bool   { return p.hasGoneBack }
+func (p *player) OwnsSlot() bool         { return p.HasReserved() }
+func (p *player) HasReserved() bool      { return slices.Contains(p.reserved, p.verdict.Claim.Slot) }
+func (p *player) IsSlotOfOlderJob() bool { return p.isSlotOfOlderJob }
+func (p *player) MayHaveLost() bool      { return p.hasGoneBack }
 
 func (p *player) Rivalry() ids.Rivalry {
 	if p.hasSharedStore {

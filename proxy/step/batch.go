@@ -56,6 +56,9 @@ const (
 	UnknownTimestamp = -1
 )
 
+// BareSuccess returns a response without an error, in which all offsets and times are unknown.
+func BareSuccess() wire.PartitionResponse { return Failure(wire.None) }
+
 // Failure returns a response with a code, and nothing else. So Oncegate's own retriable errors have no message and no leader
 // hint.
 func Failure(code int16) wire.PartitionResponse {

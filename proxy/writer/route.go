@@ -411,7 +411,7 @@ func (s *Set) Watch(now int64) {
 	s.conn.Lock()
 	defer s.conn.Unlock()
 	s.endIdleFilter()
-	if e := s.client.Endpoint; s.isFar && e.NeedsStandby() && !s.cfg.Cluster.Guarded() && !s.client.SASLPassthrough.Load() {
+	if e := s.client.Endpoint; s.isFar && e.NeedsStandby() && !s.cfg.Cluster.LacksLogin() && !s.client.SASLPassthrough.Load() {
 		s.background(func() { e.StandBy(s.ctx) })
 	}
 	if len(s.busy) == 0 && len(s.links) == 0 {

@@ -46,7 +46,7 @@ func (b *wanted) response(found kafkalog.Found) (r response, ok bool) {
 		return r, false
 	}
 	r.Offset, r.AtLeader = found.Offset+int64(found.Before), found.IsUncommitted
-	r.Rest = step.Failure(wire.None)
+	r.Rest = step.BareSuccess()
 	if h.LogAppendTime() {
 		r.Rest.LogAppendTime = h.MaxTimestamp
 	}
@@ -59,7 +59,7 @@ func (b *wanted) responseForSlot(filling *wire.BatchHeader, before int32) respon
 	if before > 0 || filling.LastOffsetDelta+1 != b.Records {
 		return refusal(wire.OutOfOrderSequenceNumber)
 	}
-	r := response{Offset: filling.BaseOffset, Rest: step.Failure(wire.None)}
+	r := response{Offset: filling.BaseOffset, Rest: step.BareSuccess()}
 	r.Rest.LogAppendTime = filling.MaxTimestamp // it shows the filter that the slot was full
 	return r
 }

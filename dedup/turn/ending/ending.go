@@ -31,11 +31,11 @@ type News uint8
 
 // The news.
 const (
-	Nothing  News = iota // the batch stays a writer of the slot
-	Withdraw             // it never was one
-	Release              // the same, and the ids that it has claimed are free unless somebody else writes them
-	Leave                // it is one no longer
-	Free                 // the same, and the slot's ids are free unless it has other writers
+	MayBeStored       News = iota // the batch stays a writer of the slot
+	SentNothing                   // it never was one
+	WillSendNothing               // the same, and the ids that it has claimed are free unless somebody else writes them
+	WasRefused                    // it is a writer no longer
+	WasRefusedForGood             // the same, and the slot's ids are free unless it has other writers
 )
 
 // Ending is what follows from a turn.
@@ -45,7 +45,14 @@ type Ending struct {
 	Vouches bool
 }
 
-var newsOf = [...]News{NotSent: Withdraw, GivenUp: Release, Refused: Leave, RefusedForGood: Free, InDoubt: Nothing, Stored: Nothing}
+var newsOf = [...]News{
+	NotSent:        SentNothing,
+	GivenUp:        WillSendNothing,
+	Refused:        WasRefused,
+	RefusedForGood: WasRefusedForGood,
+	InDoubt:        MayBeStored,
+	Stored:         MayBeStored,
+}
 
 // Of returns what follows from a turn.
 //

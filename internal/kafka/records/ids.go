@@ -17,13 +17,13 @@ import (
 
 // Identity says what makes the records of a topic unique.
 type Identity struct {
-	By       By
-	Header   string             // for ByHeader: its exact name
-	Parts    string             // for ByParts: the canonical text
-	Compare  string             // the parts that the stored digest covers, in their canonical text; "" for record key and value
-	Exact    bool               // conflicts are refused; see ids.Record.LongSum
-	Registry *identity.Registry // for parts that read Avro
-	Topic    string             // its name tells the registry where to look for a schema
+	By               By
+	Header           string             // for ByHeader: its exact name
+	Parts            string             // for ByParts: the canonical text
+	Compare          string             // the parts that the stored digest covers, in their canonical text; "" for record key and value
+	RejectsConflicts bool               // conflicts are refused; see ids.Record.LongSum
+	Registry         *identity.Registry // for parts that read Avro
+	Topic            string             // its name tells the registry where to look for a schema
 	// OnCompacted applies the identity on a compacted topic too, whatever its parts are.
 	OnCompacted bool
 	KeepsUnset  bool // see identity.Reader

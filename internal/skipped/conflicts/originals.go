@@ -103,7 +103,7 @@ func pairsOf(sample *counts.Sample) (all []*pair, err error) {
 // readOriginals looks for the originals, and drops the pairs that lie beyond the limits.
 func (e *examination) readOriginals(ctx context.Context) {
 	for _, p := range e.pairs {
-		if p.Offset < 0 || e.study.Cluster.Guarded() {
+		if p.Offset < 0 || e.study.Cluster.LacksLogin() {
 			p.place = unread
 		}
 	}

@@ -28,7 +28,7 @@ const (
 // Cluster is an *upstream.Cluster in the product.
 type Cluster interface {
 	kafkalog.Cluster
-	Guarded() bool // Oncegate has no login, so it can't read
+	LacksLogin() bool // Oncegate has no login, so it can't read
 }
 
 // Study compares skipped messages with the stored ones.

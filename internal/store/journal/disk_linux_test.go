@@ -238,7 +238,7 @@ func TestIDsKnowWhatAFullDiskHasLost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d, since := disk.Small(t, "size=2m"), time.Now().UnixMilli()-hour
 			n := openIDs(t, d.Dir, 1000)
-			n.stored.AddedSince(since)
+			n.stored.SetCompleteSince(since)
 			n.store(0, 1)
 			d.Fill()
 			for i := range lost {
@@ -252,8 +252,8 @@ func TestIDsKnowWhatAFullDiskHasLost(t *testing.T) {
 			d.Free()
 			n.store(1000, 2)
 			for _, n := range []*noted{n, openIDs(t, copyOf(t, d.Dir), 1000)} {
-				if isWhole := n.stored.Whole() == since; isWhole != (lost == 0) {
-					t.Errorf("with %d ids, it is whole since %d ms", n.stored.Len(), time.Now().UnixMilli()-n.stored.Whole())
+				if isWhole := n.stored.CompleteSince() == since; isWhole != (lost == 0) {
+					t.Errorf("with %d ids, it is whole since %d ms", n.stored.Len(), time.Now().UnixMilli()-n.stored.CompleteSince())
 				}
 			}
 		})

@@ -68,7 +68,7 @@ func (k *IDs) create(number int, sync bool, items func(*itemWriter)) (*itemWrite
 		return nil, err
 	}
 	w := newItemWriter(file)
-	w.header(max(k.stored.Whole(), k.failed))
+	w.header(max(k.stored.CompleteSince(), k.failed))
 	k.putRules(w)
 	items(w)
 	err = w.flush(sync)

@@ -130,7 +130,7 @@ func clearWhole(file *os.File, sync bool) error {
 func (w *itemWriter) rules(all []*ids.Share, failed int64) {
 	w.begin(kindRules, ids.Slot{}, 0)
 	for _, s := range all {
-		w.row(ids.ID{s.ID, uint64(s.Window)}, uint64(max(s.Whole(), failed)))
+		w.row(ids.ID{s.ID, uint64(s.Window)}, uint64(max(s.CompleteSince(), failed)))
 	}
 	w.end()
 }

@@ -154,10 +154,10 @@ func (r *idReader) finish(now int64, complete bool) {
 			was, known = notedRule{cmp.Or(r.window, now), r.whole}, true
 		}
 		if known { // older ids were forgotten, if the window was shorter
-			s.AddedSince(max(was.whole, now-was.window))
+			s.SetCompleteSince(max(was.whole, now-was.window))
 		}
 	}
-	r.stored.AddedSince(r.whole)
+	r.stored.SetCompleteSince(r.whole)
 }
 
 // eachItem passes the items of a numbered file to apply. It skips damaged ones.

@@ -85,7 +85,7 @@ func TestOldIDsOfEachRule(t *testing.T) {
 	t.Parallel()
 	dir, ago := t.TempDir(), time.Now().UnixMilli()-24*hour
 	n := openRuled(t, dir, 100, 100)
-	n.stored.Shares()[0].AddedSince(ago - 500*hour)
+	n.stored.Shares()[0].SetCompleteSince(ago - 500*hour)
 	for i, name := range []string{"", "quiet", "busy", "", ""} {
 		n.stored.Meet([16]byte{byte(i)}, name, hour)
 		n.log.Learnt([16]byte{byte(i)}, []ids.Stored{{ID: ids.ID{1, uint64(i)}, At: ago}})
@@ -98,7 +98,7 @@ func TestOldIDsOfEachRule(t *testing.T) {
 			t.Errorf("key %d is known: %t", i, known)
 		}
 	}
-	if hours := (time.Now().UnixMilli() - n.stored.Shares()[0].Whole()) / hour; hours != 100 {
+	if hours := (time.Now().UnixMilli() - n.stored.Shares()[0].CompleteSince()) / hour; hours != 100 {
 		t.Errorf("the keys are whole for %d hours, but the window was 100", hours)
 	}
 }

@@ -160,11 +160,11 @@ func TestLearntIDs(t *testing.T) {
 	for i := range int64(3000) {
 		all = append(all, ids.Stored{ID: ids.ID{uint64(i), 1}, Partition: 7, Offset: i, At: since + i*10})
 	}
-	n.stored.AddedSince(since)
+	n.stored.SetCompleteSince(since)
 	n.log.Learnt([16]byte{1}, all)
 	n = openIDs(t, copyOf(t, dir), 5000)
-	if n.stored.Len() != len(all) || n.stored.Whole() != since {
-		t.Errorf("%d keys, whole since %d, want %d", n.stored.Len(), n.stored.Whole(), since)
+	if n.stored.Len() != len(all) || n.stored.CompleteSince() != since {
+		t.Errorf("%d keys, whole since %d, want %d", n.stored.Len(), n.stored.CompleteSince(), since)
 	}
 	for _, s := range all {
 		if at, ok := n.stored.Find(s.ID); !ok || at != s.Place {
@@ -177,7 +177,7 @@ func TestLearntIDs(t *testing.T) {
 func TestWindowBeginsAfterAFailure(t *testing.T) {
 	dir := t.TempDir()
 	n := openIDs(t, dir, 5000)
-	n.stored.AddedSince(1)
+	n.stored.SetCompleteSince(1)
 	n.store(0, 1)
 	n.log.file.Close()
 	failed := time.Now().UnixMilli()
@@ -185,7 +185,7 @@ func TestWindowBeginsAfterAFailure(t *testing.T) {
 	if n.log.Errors() == 0 {
 		t.Fatal("no error")
 	}
-	if whole := openIDs(t, copyOf(t, dir), 5000).stored.Whole(); whole < failed {
+	if whole := openIDs(t, copyOf(t, dir), 5000).stored.CompleteSince(); whole < failed {
 		t.Errorf("all keys count as known since %d, but writing failed at %d", whole, failed)
 	}
 }

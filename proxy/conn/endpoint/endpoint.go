@@ -175,7 +175,7 @@ func (e *Endpoint) greet(ctx context.Context, conn net.Conn, addr string, reques
 	e.kafka.Cluster.Reached(addr)
 	e.kafka.OnUse(addr)
 	ahead := &followed{Conn: conn, rest: requests}
-	if !e.kafka.Cluster.Guarded() {
+	if !e.kafka.Cluster.LacksLogin() {
 		id, err := e.kafka.Dialer.ClusterID(ctx, ahead)
 		if err != nil {
 			conn.Close()

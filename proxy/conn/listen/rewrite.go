@@ -48,7 +48,7 @@ func (l *Listeners) Observe(key, version int16, body []byte, client string, know
 		}
 	case *kmsg.DescribeClusterResponse:
 		const endpointBrokers = 1 // the others are controllers
-		if !cluster.Guarded() || version >= 1 && r.EndpointType != endpointBrokers {
+		if !cluster.LacksLogin() || version >= 1 && r.EndpointType != endpointBrokers {
 			return nil
 		}
 		for _, b := range r.Brokers {
@@ -61,7 +61,7 @@ func (l *Listeners) Observe(key, version int16, body []byte, client string, know
 	cluster.Observe(brokers)
 	// All brokers get their ports before the first address is rewritten.
 	changed := l.update(brokers)
-	if changed && !cluster.Guarded() {
+	if changed && !cluster.LacksLogin() {
 		cluster.Refresh()
 	}
 	l.stale.noteFetch(client, metadataFetch{at: l.cfg.Clock.Now(), newest: dedup.Link(l.links.Load())})

@@ -18,7 +18,7 @@ import (
 // Every process of a pod can use the port, and many clusters have no ACLs. So a new kind of request is refused until
 // somebody has checked it.
 func (c *Config) allows(key int16) bool {
-	return wire.ForClients(key) || !c.Dialer.Identifies() || c.Cluster.Guarded() || slices.Contains(c.AdminRequests, key)
+	return wire.ForClients(key) || !c.Dialer.Identifies() || c.Cluster.LacksLogin() || slices.Contains(c.AdminRequests, key)
 }
 
 // offers reports whether clients are told of an api. A forbidden one is offered, too. Otherwise a client that needs it

@@ -24,7 +24,7 @@ import (
 func (u *uplink) handOver() (isDetached bool) {
 	s := u.s
 	writers := s.pipe.Writers()
-	if !writers.IsUsed() || s.client.SASLPassthrough.Load() || s.cfg.Cluster.Guarded() || u.gaveUp.Load() {
+	if !writers.IsUsed() || s.client.SASLPassthrough.Load() || s.cfg.Cluster.LacksLogin() || u.gaveUp.Load() {
 		return false
 	}
 	defer writers.Settle()

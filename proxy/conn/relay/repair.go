@@ -97,7 +97,7 @@ func (r *responseReader) repair(up net.Conn, cause error) (next net.Conn, goesOn
 func (u *uplink) mayResend() (deadline time.Time, ok bool) {
 	u.s.mu.Lock()
 	defer u.s.mu.Unlock()
-	if u.s.client.SASLPassthrough.Load() || u.s.cfg.Cluster.Guarded() || u.isAbandoned() || !u.s.awaitsProduce() {
+	if u.s.client.SASLPassthrough.Load() || u.s.cfg.Cluster.LacksLogin() || u.isAbandoned() || !u.s.awaitsProduce() {
 		return time.Time{}, false
 	}
 	oldest := int64(0)

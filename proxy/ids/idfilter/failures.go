@@ -181,7 +181,7 @@ func (j *job) writeUnchecked(isAppended bool) {
 		stored = stored[len(own):]
 		isAllStored := len(own) > 0 && !slices.Contains(own, false)
 		if isAppended || isAllStored {
-			success := step.Failure(wire.None) // no error code
+			success := step.BareSuccess()
 			part.Result = writer.Result{Outcome: core.Stored, Response: success, WrittenAt: step.UnknownOffset}
 			continue
 		}

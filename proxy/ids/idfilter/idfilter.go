@@ -79,7 +79,7 @@ type Step struct {
 
 	wasRefused atomic.Bool // the last batch with ids was refused, since the store was down or full
 	jobCount   atomic.Uint64
-	owners     slotOwners
+	jobsBySlot jobsBySlot
 
 	mu        sync.Mutex // guards the following
 	refusing  refusing

@@ -10,7 +10,7 @@ import (
 )
 
 // This file keeps track of the slots that jobs reserve. A job reserves one before each lookup, since a shared store claims the
-// new ids with that lookup. That job is the slot's "owner". To reserve is to get a stamp; a claim then ties ids to it.
+// new ids with that lookup. To reserve is to get a stamp; a claim then ties ids to it.
 
 // reservations are the slots that a job has reserved.
 type reservations struct {
@@ -19,14 +19,14 @@ type reservations struct {
 	refused   int  // how many the job has given up, since the broker has refused their stamps
 }
 
-// slotOwners knows the running jobs of a connection, by the slots that they have reserved. So a job whose ids are pending in such
-// a slot can wait for its owner, instead of writing there, too. The zero value is empty.
-type slotOwners struct {
+// jobsBySlot knows the running jobs of a connection, by the slots that they have reserved. So a job whose ids are pending in such
+// a slot can wait for the other job, instead of writing there, too. The zero value is empty.
+type jobsBySlot struct {
 	mu     sync.Mutex
 	bySlot map[ids.Slot]*job
 }
 
-func (o *slotOwners) add(slot ids.Slot, j *job) {
+func (o *jobsBySlot) add(slot ids.Slot, j *job) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.bySlot == nil {
@@ -35,7 +35,7 @@ func (o *slotOwners) add(slot ids.Slot, j *job) {
 	o.bySlot[slot] = j
 }
 
-func (o *slotOwners) remove(slots []ids.Slot) {
+func (o *jobsBySlot) remove(slots []ids.Slot) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, slot := range slots {
@@ -44,7 +44,7 @@ func (o *slotOwners) remove(slots []ids.Slot) {
 }
 
 // of returns the running job that has reserved a slot, or nil.
-func (o *slotOwners) of(slot ids.Slot) *job {
+func (o *jobsBySlot) of(slot ids.Slot) *job {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.bySlot[slot]
@@ -68,7 +68,7 @@ func (j *job) reserveSlot() error {
 	slot := ids.Slot{Topic: j.batch.TopicID, Partition: j.w.To.Index, ProducerID: stamp.ProducerID, Epoch: stamp.Epoch, First: stamp.First, From: from}
 	j.batch.NewSlot = slot
 	j.slots.all, j.slots.hasUnused = append(j.slots.all, slot), true
-	j.owners.add(slot, j)
+	j.jobsBySlot.add(slot, j)
 	return nil
 }
 
@@ -76,41 +76,41 @@ func stampOf(slot ids.Slot) core.Stamp {
 	return core.Stamp{ProducerID: slot.ProducerID, Epoch: slot.Epoch, First: slot.First}
 }
 
-// releaseSlots ends the job's ownership of its slots, so that no further job waits for it. The writer gets an unused slot back
+// releaseSlots takes the job out of jobsBySlot, so that no further job waits for it. The writer gets an unused slot back
 // for its next batch. Otherwise it could not go on with that producer id in the partition.
 func (j *job) releaseSlots() {
-	j.owners.remove(j.slots.all)
+	j.jobsBySlot.remove(j.slots.all)
 	if j.slots.hasUnused {
 		j.w.PassSlot(j.w.To.Index, stampOf(j.batch.NewSlot), 0) // it holds no records
 	}
 }
 
-// olderOwner returns the older job of this connection that is about to fill the verdict's slot, or nil. This job then waits
+// olderJobWithSlot returns the older job of this connection that is about to fill the verdict's slot, or nil. This job then waits
 // for it. That happens if the client has sent an id to two partitions. Only the newer job waits, so nobody waits in a circle.
-func (t *jobTurn) olderOwner() *job {
+func (t *jobTurn) olderJobWithSlot() *job {
 	slot := t.batch.Verdict.Claim.Slot
 	if slot == t.batch.NewSlot {
 		return nil
 	}
-	if owner := t.owners.of(slot); owner != nil && owner.number < t.number {
-		return owner
+	if older := t.jobsBySlot.of(slot); older != nil && older.number < t.number {
+		return older
 	}
 	return nil
 }
 
-// awaitOwner waits for the older job of this connection that is about to fill the verdict's slot. If that job has filled it, the
+// awaitOlderJob waits for the older job of this connection that is about to fill the verdict's slot. If that job has filled it, the
 // slot's ids count as stored, which saves this job a write and a read. Afterwards the batch needs a new verdict.
-func (t *jobTurn) awaitOwner() error {
+func (t *jobTurn) awaitOlderJob() error {
 	batch := t.batch
-	if owner := t.olderOwner(); owner != nil { // it may have ended since the core has asked
-		t.w.LeaveRound() // the jobs that began together write together, so the owner could wait for this one
+	if older := t.olderJobWithSlot(); older != nil { // it may have ended since the core has asked
+		t.w.LeaveRound() // the jobs that began together write together, so the older one could wait for this one
 		select {
-		case <-owner.done:
+		case <-older.done:
 		case <-t.ctx.Done():
 			return t.ctx.Err()
 		}
-		if filled := owner.filled; filled != nil && filled.slot == batch.Verdict.Claim.Slot {
-			t.cfg.IDs.SettleByRecords(batch, owner.batch.Written(), filled.offset)
+		if filled := older.filled; filled != nil && filled.slot == batch.Verdict.Claim.Slot {
+			t.cfg.IDs.SettleByRecords(batch, older.batch.RecordsForSlot(), filled.offset)
 		}
 	}
 	const isLookupStale = false // ids that are still pending need no new lookup

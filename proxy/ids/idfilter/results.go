@@ -166,8 +166,8 @@ func (j *job) conflicts() (all []bool) {
 // this part, so the log start offset and the log append time come from earlier responses. If one is missing, it asks the leader,
 // but only once in a turn, and only if the client will see the response. A field that stays unknown is −1.
 func (t *jobTurn) repeatedSuccess(offset int64) wire.PartitionResponse {
-	a, at := step.Failure(wire.None), t.partition() // no error, and all fields unknown
-	a.Details = t.logFields.Details                 // the throttle time
+	a, at := step.BareSuccess(), t.partition()
+	a.Details = t.logFields.Details // the throttle time
 	var lacksStart, lacksTime bool
 	t.client.Topics.WithLog(at, func(l *topics.Log) {
 		a.LogStartOffset = l.Start

@@ -78,14 +78,14 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 	case t.core.Recognise(got.Records):
 		// The slot holds the job's last records, and some have no id. Another turn would store those again, so this counts as
 		// the broker's success.
-		success := step.Failure(wire.None) // no error code, and all fields unknown
+		success := step.BareSuccess()
 		t.logFields = success
 		t.settleWritten(res.Offset)
 	case got.Whole: // compaction has removed nothing
 		table.SettleWholeSlot(batch, got.Records, res.Offset)
 	default:
 		table.SettleCompactedSlot(batch, got.Records, int(h.LastOffsetDelta)+1, res.Offset)
-		if isAnyUnresolved := table.SaveUnresolved(batch, batch.Raw); isAnyUnresolved {
+		if isAnyUnresolved := table.DeclareUnresolved(batch, batch.Raw); isAnyUnresolved {
 			t.report.NoticeRule(batch.Topic, notice.AgainUnresolved)
 		}
 	}
@@ -100,7 +100,7 @@ func (t *jobTurn) settleByLog(res *resolve.Result) error {
 // the old ones of its first attempt are not seen.
 func (s *Step) mayBeForgotten(batch *idtable.Batch, c *ids.Claim) bool {
 	age := time.Since(time.UnixMilli(min(c.At, batch.OldestTimestamp)))
-	isUnknownToEmulator := s.cfg.Dialer.SearchesByTime(c.Slot.ProducerID)
+	isUnknownToEmulator := s.cfg.Dialer.EmulatorMayMissRetry(c.Slot.ProducerID)
 	return age > 12*time.Hour || isUnknownToEmulator
 }
 

@@ -102,8 +102,8 @@ func (t *jobTurn) finish(step turn.Step) (isJobOver bool, err error) {
 		return true, nil
 	case turn.ConfirmAndReject:
 		return t.confirmAndReject()
-	case turn.AwaitOwner:
-		return false, t.awaitOwner()
+	case turn.AwaitOlderJob:
+		return false, t.awaitOlderJob()
 	case turn.AvoidSlot:
 		return false, t.leaveSlotToKeepOrder()
 	case turn.Again:
@@ -157,7 +157,7 @@ func (t *jobTurn) askAboutRivals() {
 // fence) would prevent that, but no record may be written yet.
 func (t *jobTurn) leaveSlotToKeepOrder() error {
 	t.fallback.NeedsLookup = false
-	err := t.fallback.Run(t.ctx, &t.login, t.batch, resolver.NotShown) // this reason never leads to a fence
+	err := t.fallback.CloseWaitOrAbandon(t.ctx, &t.login, t.batch, resolver.NotShown) // this reason never leads to a fence
 	t.cfg.IDs.Lookups.NextTurn(t.batch, t.fallback.NeedsLookup)
 	return err
 }
@@ -193,9 +193,9 @@ func (t *jobTurn) Stored() []bool { return t.cfg.IDs.StoredRecords(t.batch) }
 // copy of its message, so it can need a dead letter.
 func (t *jobTurn) MayHaveLost() bool { return t.cfg.IDs.KafkaMayHaveLost(t.batch) }
 
-// HasOlderOwner reports whether an older job of this connection is about to fill the verdict's slot. This job then waits for it,
+// IsSlotOfOlderJob reports whether an older job of this connection is about to fill the verdict's slot. This job then waits for it,
 // which saves a write and a read.
-func (t *jobTurn) HasOlderOwner() bool { return t.olderOwner() != nil }
+func (t *jobTurn) IsSlotOfOlderJob() bool { return t.olderJobWithSlot() != nil }
 
 // HasReserved reports whether this job has reserved the verdict's slot, in any turn; OwnsSlot asks only about the last lookup.
 // Only then do the slot's records count as written by this job. And only then may it be split, which gives up the slot's claim.

@@ -40,7 +40,7 @@ func (table *Table) NewBatch(o Origin) *Batch {
 	// refuses conflicts, as conflict=reject does, which needs neither. Not with acks=0: that client would not see the error.
 	mustRefuseConflicts := o.Rule.KeepsOnlyConflicts() && !o.Acks0 && o.HasOwnLogin
 	if mustRefuseConflicts {
-		b.Identity.Compare, b.Identity.Exact = o.Rule.Compare, true
+		b.Identity.Compare, b.Identity.RejectsConflicts = o.Rule.Compare, true
 	}
 	return b
 }

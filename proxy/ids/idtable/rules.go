@@ -72,7 +72,7 @@ const (
 // a topic that is created again has none of the old ids. They lack the Schema Registry, which Table.Identity adds.
 func (r *Rule) Identity(topic kafkaid.TopicID) records.Identity {
 	id := records.Identity{By: r.By, Header: r.Header, Deliveries: match.Deliveries(r.Deliveries), Scope: string(topic[:])}
-	id.Compare, id.Exact, id.Comparison = r.Compare, r.RejectConflicts, r.Comparison()
+	id.Compare, id.RejectsConflicts, id.Comparison = r.Compare, r.RejectConflicts, r.Comparison()
 	// A rule that keeps conflicts must not miss one. With an empty Compare, an id keeps only 16 bits of its content's digest,
 	// and none after a restart. So the whole content is named.
 	if r.KeepsConflicts && r.Compare == "" {

@@ -63,7 +63,7 @@ func (m *memoryStore) stats([]filling.State, bool) Stats {
 		Stored:     table.enforced.Len(),
 		Pending:    table.core.Pending(),
 		Dropped:    table.enforced.Dropped(),
-		Whole:      min(time.Since(time.UnixMilli(table.enforced.Whole())), table.Window),
+		Whole:      min(time.Since(time.UnixMilli(table.enforced.CompleteSince())), table.Window),
 		MemoryFill: table.core.Fill(),
 	}
 	if table.journal != nil {
@@ -98,7 +98,7 @@ func (m *memoryStore) ruleWholeSince(b *Batch) (since int64, isRuled bool) {
 	all := m.table.Rules().all
 	for i := range all {
 		if &all[i] == b.Rule {
-			return m.table.shareOf(i).Whole(), true
+			return m.table.shareOf(i).CompleteSince(), true
 		}
 	}
 	return 0, false
@@ -200,6 +200,6 @@ func (s *sharedStore) wholeSince(own int64, topics []int64) int64 {
 // status must still say that only 1h is known.
 func (s *sharedStore) beforeNewRules(now int64) {
 	for _, share := range s.table.enforced.Shares() {
-		share.AddedSince(max(share.Whole(), now-share.Window))
+		share.SetCompleteSince(max(share.CompleteSince(), now-share.Window))
 	}
 }

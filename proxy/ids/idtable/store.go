@@ -54,7 +54,7 @@ type Slots interface {
 	// AddWriter counts the batch as a writer of the slot, before it writes. It reports whether the slot is still open. Nothing
 	// may be written into a closed slot, since its ids are free again.
 	AddWriter(ctx context.Context, b *Batch) (isOpen bool, err error)
-	// Tell takes the batch off the slot's writers if news says that no copy of it can be there. It reports whether ending.Free
+	// Tell takes the batch off the slot's writers if news says that no copy of it can be there. It reports whether ending.WasRefusedForGood
 	// has freed the slot's ids. It may wait, and must be called before the client gets an error.
 	Tell(ctx context.Context, b *Batch, news ending.News) (isFree bool)
 	// Close closes the slot if it has no writers, and reports whether it is closed. A closed slot is empty, and stays so.

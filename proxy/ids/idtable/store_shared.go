@@ -143,18 +143,18 @@ func (s *sharedStore) AddWriter(ctx context.Context, b *Batch) (isOpen bool, err
 }
 
 // Tell takes the batch off the writers of a slot, if news says that no copy of it can be there. The ids can then become free, so
-// that a corrected message can be stored. Tell reports whether ending.Free has freed them.
+// that a corrected message can be stored. Tell reports whether ending.WasRefusedForGood has freed them.
 //
-// It ignores ending.Withdraw: this turn has sent nothing, but the next may. If the batch fails instead, Table.GiveUp leaves the
+// It ignores ending.SentNothing: this turn has sent nothing, but the next may. If the batch fails instead, Table.GiveUp leaves the
 // slot.
 func (s *sharedStore) Tell(ctx context.Context, b *Batch, news ending.News) (isFree bool) {
 	switch c := b.Verdict.Claim; {
-	case news == ending.Release: // nothing was sent, and nothing will be: the batch is rejected or split
+	case news == ending.WillSendNothing: // nothing was sent, and nothing will be: the batch is rejected or split
 		s.release(ctx, b)
-	case news == ending.Free && c.Slot == b.NewSlot: // the broker has refused the write for good
+	case news == ending.WasRefusedForGood && c.Slot == b.NewSlot: // the broker has refused the write for good
 		// Only the new slot is freed. An older one may be filled by a version of Oncegate that does not count its writers.
 		return s.free(context.Background(), b, c.Slot, c.At)
-	case news == ending.Free, news == ending.Leave: // refused in an older slot, or only for now: the ids stay pending
+	case news == ending.WasRefusedForGood, news == ending.WasRefused: // refused in an older slot, or only for now: the ids stay pending
 		s.leave(b, c.Slot)
 	}
 	return false

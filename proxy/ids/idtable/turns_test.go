@@ -19,7 +19,7 @@ func TestTombstoneFollowsTheValueThatItHasOvertaken(t *testing.T) {
 	first, second := ids.Slot{ProducerID: 1}, ids.Slot{ProducerID: 2}
 	b := &Batch{}
 	b.Records = []ids.Record{{ID: ids.ID{1}, Fingerprint: tombstone}, {ID: ids.ID{2}, Fingerprint: value}, {ID: ids.ID{3}, Fingerprint: tombstone}}
-	rows := []ids.Row{{RecordKey: row, Deletes: true}, {RecordKey: row}, {RecordKey: row, Deletes: true}}
+	rows := []ids.KeyEffect{{RecordKey: row, IsOldWithoutID: true}, {RecordKey: row}, {RecordKey: row, IsOldWithoutID: true}}
 	b.NewSlot = ids.Slot{ProducerID: 3}
 	b.Known, _ = ids.Shared(b.Records, []ids.Held{{Slot: first}, {Slot: second}, {Slot: first}}, b.NewSlot)
 	b.LookedUp = true

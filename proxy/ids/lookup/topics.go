@@ -78,7 +78,7 @@ func (t *Topics) idOf(ctx context.Context, name string, since time.Time) (kafkai
 // ask asks a broker for a topic's id, and caches it with seen, the id that clients were last told. It has its own
 // timeout, since several questions share the request, and one that is cancelled must not end it for the others.
 func (t *Topics) ask(name string, seen kafkaid.TopicID) (known knownTopic, err error) {
-	if t.Cluster.Guarded() { // the brokers ask for a login, and Oncegate has none
+	if t.Cluster.LacksLogin() { // the brokers ask for a login, and Oncegate has none
 		return known, errNoLogin
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), askTime)

@@ -37,10 +37,10 @@ type Fallback struct {
 // claim.
 const claimTimeout = time.Second
 
-// Run lets a batch go on although nobody can tell what its verdict's slot holds. It takes the first way that is open: it closes
+// CloseWaitOrAbandon lets a batch go on although nobody can tell what its verdict's slot holds. It takes the first way that is open: it closes
 // the slot, waits a moment, lets the next turn fence the slot, or abandons it. The batch must not have written into the slot.
 // Afterwards it needs a new verdict.
-func (f *Fallback) Run(ctx context.Context, l *Login, batch *idtable.Batch, why resolver.Why) error {
+func (f *Fallback) CloseWaitOrAbandon(ctx context.Context, l *Login, batch *idtable.Batch, why resolver.Why) error {
 	closed, err := l.table.CloseIfEmpty(ctx, batch)
 	if closed || err != nil {
 		return err
@@ -59,7 +59,7 @@ func (f *Fallback) Run(ctx context.Context, l *Login, batch *idtable.Batch, why 
 	return ctx.Err()
 }
 
-// MustFence reports whether Run has left the verdict's slot for this turn to fence: to write just one record there, and then
+// MustFence reports whether CloseWaitOrAbandon has left the verdict's slot for this turn to fence: to write just one record there, and then
 // abandon it. That keeps a delayed first attempt from landing after newer values. No fence is needed if a broker's success would
 // now prove that the verdict's records are stored (Verdict.Sure). They are then written as usual.
 func (f *Fallback) MustFence(batch *idtable.Batch) bool {

@@ -62,7 +62,7 @@ func (s *Step) chooseMarks(p *step.Request) (hasWaited bool, err error) {
 
 // askPolicies asks about the topic of batch i, and those of the later batches, in one request. It reports whether it has.
 func (s *Step) askPolicies(p *step.Request, i int) bool {
-	if s.cfg.Cluster.Guarded() || !s.ask.IsConfirmed(s.taken[i].Topic) { // clients can name any number of topics that don't exist
+	if s.cfg.Cluster.LacksLogin() || !s.ask.IsConfirmed(s.taken[i].Topic) { // clients can name any number of topics that don't exist
 		return false
 	}
 	var all []policies.Topic

@@ -271,7 +271,7 @@ func (s *Step) skipClaimed(p *step.Request, i int, claims []stamp.Claim, digests
 	s.conn.Unlock()
 	s.cfg.Stats.RecordsLeftOut.Add(uint64(len(claims) - remaining))
 	if remaining == 0 { // step.Client.CountLocalResponse counts the batch later
-		a := step.Failure(wire.None)
+		a := step.BareSuccess()
 		a.BaseOffset = s.cfg.Receipts.Offset(claims, step.UnknownOffset)
 		p.Batches[i].RespondLocally(a)
 		return nil, nil

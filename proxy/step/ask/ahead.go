@@ -42,7 +42,7 @@ func (r *recentTopics) get(client string) []string {
 func (b *Broker) AskAhead() {
 	e := b.client.Endpoint
 	names := b.cfg.recent.get(b.client.Digest())
-	if e.Node < 0 || len(names) == 0 || !e.Offered().Serves(kmsg.Metadata, WithTopicIDs) || b.cfg.Cluster.Guarded() {
+	if e.Node < 0 || len(names) == 0 || !e.Offered().Serves(kmsg.Metadata, WithTopicIDs) || b.cfg.Cluster.LacksLogin() {
 		return
 	}
 	b.ahead = b.postAbout(names)

@@ -164,7 +164,7 @@ func (b *Broker) offered() (versions.Offered, error) {
 // themselves. It sends an empty Produce request, which the broker answers only after a login.
 // A client that has not logged in must not hold up the batches of others. await is nil if there is nothing to wait for.
 func (b *Broker) ConfirmLogin() (await func() error) {
-	if b.loginConfirmed || !b.cfg.Cluster.Guarded() {
+	if b.loginConfirmed || !b.cfg.Cluster.LacksLogin() {
 		return nil
 	}
 	nothing := kmsg.NewPtrProduceRequest()

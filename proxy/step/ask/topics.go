@@ -21,7 +21,7 @@ import (
 // with another log. Until a topic is confirmed, only the broker answers retries. missing is set if the broker
 // has just said that it does not know a topic. If it has to ask, it calls meanwhile before it waits.
 func (b *Broker) ConfirmTopics(meanwhile func()) (missing bool, _ error) {
-	if !b.client.SASLPassthrough.Load() && b.cfg.Cluster.Guarded() {
+	if !b.client.SASLPassthrough.Load() && b.cfg.Cluster.LacksLogin() {
 		return false, nil
 	}
 	if await := b.ahead; await != nil {
@@ -154,7 +154,7 @@ var ErrNoTopic = errors.New("there is no such topic")
 // session writes to: another one may not know yet that a topic was deleted and created again.
 func (b *Broker) postTopics(names []string) (await func() error) {
 	passthrough := b.client.SASLPassthrough.Load()
-	if !passthrough && b.cfg.Cluster.Guarded() {
+	if !passthrough && b.cfg.Cluster.LacksLogin() {
 		return func() error { return nil }
 	}
 	for _, name := range names {

@@ -155,7 +155,7 @@ func (t *Table) Watch(ctx context.Context, cluster *upstream.Cluster) {
 		}
 		// Some services never answer, so the topics that wait for their first answer are soon left to the slow rounds.
 		names := t.due(round%slowRounds == 0, failures < 2)
-		if len(names) == 0 || cluster.Guarded() { // Oncegate then has no login to ask with
+		if len(names) == 0 || cluster.LacksLogin() { // Oncegate then has no login to ask with
 			continue
 		}
 		answers, err := kafkalog.AskPolicies(ctx, cluster, names) // other code reports that Kafka does not answer

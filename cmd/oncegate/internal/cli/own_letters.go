@@ -95,7 +95,7 @@ func (w *ownLetterWatch) run(ctx context.Context) {
 
 // look asks Kafka, and returns the problems of the topics.
 func (w *ownLetterWatch) look(ctx context.Context) ([]deadletter.OwnProblem, error) {
-	if w.cluster.Guarded() || !slices.ContainsFunc(w.rules, config.Rule.KeepsConflictsOpen) {
+	if w.cluster.LacksLogin() || !slices.ContainsFunc(w.rules, config.Rule.KeepsConflictsOpen) {
 		return nil, nil
 	}
 	if err := w.findTopics(ctx); err != nil {
@@ -168,7 +168,7 @@ func (w *ownLetterWatch) show(problems []deadletter.OwnProblem, err error) {
 		return
 	case err != nil: // other code reports that Kafka can't be reached
 		return
-	case w.cluster.Guarded() && slices.ContainsFunc(w.rules, config.Rule.WritesOwnLetters):
+	case w.cluster.LacksLogin() && slices.ContainsFunc(w.rules, config.Rule.WritesOwnLetters):
 		p := deadletter.NoLoginForConflicts
 		warn(w.page, w.log, cause, telemetry.Warning{Kind: notice.ConflictsCannotBeKept, Detail: p.What, Remedy: p.Remedy})
 	case len(problems) > 0:

@@ -54,7 +54,7 @@ func (w *unmatchedWatch) run(ctx context.Context) {
 		if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(asked, name) }) {
 			next, interval = time.Time{}, recheckInterval
 		}
-		if len(names) > 0 && !w.cluster.Guarded() && time.Now().After(next) {
+		if len(names) > 0 && !w.cluster.LacksLogin() && time.Now().After(next) {
 			asked = names
 			names = w.ask(ctx, slices.Clone(names))
 			next, interval = time.Now().Add(interval), min(2*interval, maxUnmatchedInterval)

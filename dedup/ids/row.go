@@ -1,7 +1,0 @@
-package ids
-
-// Row says what a record does to its record key.
-type Row struct {
-	RecordKey uint64 // a digest of topic and record key; 0 if the record has none, or is a value without an id
-	Deletes   bool   // it is an old record without an id: a tombstone, or any value if only last values count
-}
