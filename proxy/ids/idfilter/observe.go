@@ -36,8 +36,8 @@ func (s *Step) ObserveWritten(p *step.Request, v *step.View) {
 	}
 	for i := range p.Batches {
 		state := &p.Batches[i]
-		isStoredWithoutSlot := state.Disposition == step.Stamped && state.WrittenAt >= 0 // a batch in a slot has no WrittenAt
-		if isStoredWithoutSlot {
+		isStoredWithoutJob := state.Disposition == step.Stamped && state.WrittenAt >= 0 // a job's batch has no WrittenAt here
+		if isStoredWithoutJob {
 			s.observe(state, v, i, state.WrittenAt)
 		}
 	}

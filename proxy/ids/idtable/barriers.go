@@ -82,9 +82,9 @@ func unresolvedID(id replay.ShortID) ids.ID {
 	return ids.ID{uint64(id), kindUnresolved << 56}
 }
 
-// restoreBarriers searches the loaded journal for barriers and unresolved ids. It marks their topics as having old records, and
+// findSavedBarriers searches the loaded journal for barriers and unresolved ids. It marks their topics as having old records, and
 // gives the unresolved ids to dedup/replay. Otherwise repeats that need a replay would be skipped after a restart.
-func (m *memoryStore) restoreBarriers() {
+func (m *memoryStore) findSavedBarriers() {
 	for _, run := range m.table.enforced.Runs() {
 		m.table.enforced.Each(run, func(id ids.ID, at ids.Place) {
 			// A made-up id begins with its record key or short id. So build each kind from id[0], and see which one equals id.

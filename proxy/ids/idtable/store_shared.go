@@ -210,9 +210,9 @@ func (s *sharedStore) changeWriters(
 	return count.Result, err
 }
 
-// Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one. Only b.Known takes the
-// slot for empty, and frees its ids. The server keeps them pending until a second copy is stored. Otherwise another
-// Oncegate could store a record as a new value, and skip the repeats that must follow it.
+// Abandon gives up a slot that the batch can't reach or read, and returns how many records need a new one. Only this batch's table
+// (b.Known) treats the slot as empty. The server keeps the ids pending until a second copy is stored. Say k=1 is in the slot, and
+// k=2 came later. If the id of k=1 were free, another Oncegate would store its retry as new, and skip the repeat of k=2.
 func (s *sharedStore) Abandon(b *Batch) int {
 	b.noteUnresolvedSlot()
 	s.table.SettleByFingerprints(b, nil, unknownOffset) // as if the slot held nothing
