@@ -41,7 +41,7 @@ cat <<'END'
 0: it has ended after a signal; 1: it could not start or drain; 2: the settings are wrong.
 END
 # A command's help has a sentence about its exit codes, which may take several lines.
-for command in config check audit find restore; do
+for command in config check audit find conflicts restore; do
   printf '.TP\n.B oncegate %s\n' "$command"
   "$program" help "$command" | sed -n '/^Exit code 0/,/^$/p' | tr '\n' ' ' | sed 's/^Exit code //; s/\. .*/./' | escape
   echo

@@ -121,7 +121,7 @@ func TestManPageAndCompletion(t *testing.T) {
 	for _, section := range []string{
 		`RULES\n[^.]*\.nf\nA rule says`,
 		`EXAMPLES\n(?s:.*)\noncegate check kafka`,
-		`EXIT STATUS\n(?s:.*)config\n0: (?s:.*)check\n0: ready; 1: (?s:.*)audit\n0: (?s:.*)find\n0: (?s:.*)restore\n0: `,
+		`EXIT STATUS\n(?s:.*)config\n0: (?s:.*)check\n0: ready; 1: (?s:.*)audit\n0: (?s:.*)find\n0: (?s:.*)conflicts\n0: (?s:.*)restore\n0: `,
 	} {
 		if !regexp.MustCompile(`\.SH ` + section).MatchString(page) {
 			t.Errorf("the man page lacks %s", section)

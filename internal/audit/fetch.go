@@ -165,6 +165,9 @@ func (t *Topic) skipRemoved(ctx context.Context, r Range, at int64) (int64, erro
 	if start[r.Partition] <= at {
 		return at, errors.New("the log was cut off here while it was read (unclean leader election?)")
 	}
+	if t.selected.FailsIfDeleted {
+		return at, ErrDeleted
+	}
 	to := min(start[r.Partition], r.End)
 	t.moved.Add(to - at)
 	return to, nil

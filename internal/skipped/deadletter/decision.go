@@ -108,6 +108,7 @@ func (d *Decision) setComparison(compare, inferred string) {
 
 // UnwrapDecision is Unwrap for a decision. An outcome that this release does not know makes none.
 func UnwrapDecision(r identity.Record) (d Decision, ok bool) {
+	r, movedFrom := cutMove(r)
 	var added []identity.Header
 	if r.Headers, added, ok = cutHeaders(r.Headers, decisionHeaders[:]); !ok {
 		return d, false
@@ -119,6 +120,7 @@ func UnwrapDecision(r identity.Record) (d Decision, ok bool) {
 		Outcome:      Outcome(added[4].Value),
 	}
 	d.Letter, ok = unwrapWith(r, &copiedHeaders)
+	d.movedFrom = movedFrom
 	d.setComparison(string(added[2].Value), string(added[3].Value))
 	isKnown := d.Outcome == Stored || d.Outcome == Dismissed || d.Outcome == Reopened
 	return d, ok && isKnown && err == nil

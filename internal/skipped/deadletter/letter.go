@@ -22,6 +22,8 @@ type Letter struct {
 	FirstPartition int32
 	FirstOffset    int64
 	IsFlagged      bool // the proxy knew that the stored message has other content
+
+	movedFrom *Arrival // nil unless a purge has moved it
 }
 
 // addedHeaders are the headers that follow a message's own, in this order. They include the
@@ -83,7 +85,12 @@ func cutHeaders(all []identity.Header, names []string) (before, last []identity.
 
 // Unwrap reads a message of a dead-letter topic. ok is false if Oncegate has not written it. The letter refers to
 // the message's bytes.
-func Unwrap(r identity.Record) (l Letter, ok bool) { return unwrapWith(r, &addedHeaders) }
+func Unwrap(r identity.Record) (l Letter, ok bool) {
+	r, movedFrom := cutMove(r)
+	l, ok = unwrapWith(r, &addedHeaders)
+	l.movedFrom = movedFrom
+	return l, ok
+}
 
 func unwrapWith(r identity.Record, names *[len(addedHeaders)]string) (l Letter, ok bool) {
 	own, added, ok := cutHeaders(r.Headers, names[:])

@@ -44,5 +44,33 @@ func (b *Box) Of(ctx context.Context, l *deadletter.Letter, at audit.Place, time
 	return b.ledger.Of(letter), nil
 }
 
+// Judged is a record of a dead-letter topic as a purge sees it.
+type Judged struct {
+	ledger.Standing
+	Fate       ledger.Fate
+	Until      int64 // see ledger.FateOf
+	IsDecision bool
+	IsFlagged  bool
+}
+
+// Judge returns what a purge may do with any record. ok is false unless that is a letter or a decision of the rule.
+func (b *Box) Judge(ctx context.Context, e *audit.Entry, now int64) (j Judged, ok bool, err error) {
+	record := e.Record()
+	d, isDecision := deadletter.UnwrapDecision(record)
+	if ok = isDecision; !ok {
+		d.Letter, ok = deadletter.Unwrap(record)
+	}
+	if !ok || !b.rule.Has(d.Topic) {
+		return j, false, nil
+	}
+	letter, err := b.letterOf(ctx, d.Letter, ledger.Place(e.Place()), e.Timestamp)
+	if err != nil {
+		return j, false, err
+	}
+	j = Judged{Standing: b.ledger.Of(letter), IsDecision: isDecision, IsFlagged: d.IsFlagged}
+	j.Fate, j.Until = b.ledger.FateOf(letter, isDecision, now)
+	return j, true, nil
+}
+
 // Tally counts the open conflicts exactly.
 func (b *Box) Tally() ledger.Tally { return b.ledger.Tally() }

@@ -20,6 +20,7 @@ func Open(ctx context.Context, client *kgo.Client, name, source string, s audit.
 	if !slices.Contains(names, name) {
 		return audit.OpenTopic(ctx, client, name, s)
 	}
+	s.FailsIfDeleted = true // a purge has then moved the rest beyond the ends that were opened
 	var all []*audit.Topic
 	var missing error
 	for _, one := range names {

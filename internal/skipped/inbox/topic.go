@@ -174,7 +174,7 @@ func (t *letterTopic) read(ctx context.Context, log letterLog, span ledger.Span,
 		End:         span[1],
 		Bytes:       int32(min((span[1]-span[0])*bytesPerLetter, maxBytes)),
 		Patience:    kafkalog.UsualPatience,
-		SkipDeleted: true,
+		SkipDeleted: !match.IsOwnLetters(log.topic), // there a purge has moved open letters beyond End, and a zero would be false
 		Until:       func() bool { return failure != nil },
 	}
 	return t.at(ctx, log.topic, log.leader, func(leader *kafkalog.Reader) error {

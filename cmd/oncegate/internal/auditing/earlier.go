@@ -3,6 +3,7 @@ package auditing
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,15 +20,13 @@ func (t *target) checkEarlierConflicts(ctx context.Context, client *kgo.Client, 
 	if !t.compares() || !t.rule.KeepsConflictsOpen() || t.hasOnlyConflicts() || t.deadLetter != t.rule.DeadLetter {
 		return nil
 	}
-	// A rule with dead-letter= needs no right to either topic.
 	own := match.OwnLetters(t.topic)
-	letters, err := inbox.Open(ctx, client, own, t.topic, audit.Selection{})
-	if kafkaerr.Is(err, sarama.ErrTopicAuthorizationFailed) {
-		own = match.FormerLetters(t.topic)
-		letters, err = inbox.Open(ctx, client, own, t.topic, audit.Selection{})
-	}
-	if inbox.IsAbsent(err) {
+	letters, err := t.openEarlierLetters(ctx, client)
+	if letters == nil && err == nil {
 		return nil
+	}
+	if letters != nil && !slices.Contains(letters.Names(), own) {
+		own = match.FormerLetters(t.topic)
 	}
 	var box *inbox.Box
 	if err == nil {
@@ -40,4 +39,17 @@ func (t *target) checkEarlierConflicts(ctx context.Context, client *kgo.Client, 
 		return fmt.Errorf("this result lacks the open conflicts from before the rule had dead-letter=: run the command again with --dead-letter %s", own)
 	}
 	return nil
+}
+
+// openEarlierLetters opens Oncegate's own topics for a rule with dead-letter=. That needs no right to them, so it returns nil
+// without an error if they are missing or denied.
+func (t *target) openEarlierLetters(ctx context.Context, client *kgo.Client) (*audit.Topic, error) {
+	letters, err := inbox.Open(ctx, client, match.OwnLetters(t.topic), t.topic, audit.Selection{})
+	if kafkaerr.Is(err, sarama.ErrTopicAuthorizationFailed) {
+		letters, err = inbox.Open(ctx, client, match.FormerLetters(t.topic), t.topic, audit.Selection{})
+	}
+	if inbox.IsAbsent(err) {
+		return nil, nil
+	}
+	return letters, err
 }

@@ -89,10 +89,15 @@ const maxGroups = 20
 // adviseOnRule says how the rule can take some groups for repeats.
 func (f *restoreFlags) adviseOnRule(out io.Writer, o *restore.Overview) {
 	items := o.Differences().Advice(f.rule.Comparison(), "")
-	for _, item := range items {
-		fmt.Fprintf(out, "%s%s.\n", strings.ToUpper(item[:1]), item[1:])
-	}
+	printAdvice(out, items)
 	if len(items) > 0 {
 		fmt.Fprintf(out, "Change the rule in all Oncegates and in this shell. Then this closes the repeats, and stores no message:\n  %s --close-stored\n", f.restoreCommand())
+	}
+}
+
+// printAdvice prints each item of fields.Groups.Advice as a sentence.
+func printAdvice(out io.Writer, items []string) {
+	for _, item := range items {
+		fmt.Fprintf(out, "%s%s.\n", strings.ToUpper(item[:1]), item[1:])
 	}
 }

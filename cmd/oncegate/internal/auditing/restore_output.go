@@ -100,6 +100,8 @@ func (f *restoreFlags) printDoubts(stdout io.Writer, r restore.Result) {
 	doubt(int64(r.Outdated), "dead letters stay out, since the compacted topic may have newer values; compare them yourself%s", f.asIfCompacted())
 	const deleted = "messages of %s were deleted by Kafka, and can't be put back"
 	switch {
+	case f.hasOnlyConflicts() && r.Deleted > 0: // nothing expires there, so this is no reason for an alarm
+		fmt.Fprintf(stdout, "Not looked at: the oldest %d places of %s, which a purge or a person has deleted.\n", r.Deleted, f.deadLetter)
 	case len(r.NoLetter) > 0, f.ids == nil && f.since.IsZero() && !f.conflicts:
 		doubt(r.Deleted, deleted, f.deadLetter)
 	case f.ids == nil && r.Deleted > 0: // each dead-letter topic loses its start in the end, so a routine run gives no alarm

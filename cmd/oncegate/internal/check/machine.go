@@ -145,6 +145,15 @@ func Readiness(ctx context.Context, admin string) (ready bool, text string, err 
 	return resp != nil && resp.StatusCode == http.StatusOK, text, err
 }
 
+// StatusOf returns the status with which the Oncegate at an ADMIN_ADDRESS responds to a path.
+func StatusOf(ctx context.Context, admin, path string) (int, error) {
+	resp, _, err := getAdmin(ctx, admin, path, adminTimeout)
+	if err != nil {
+		return 0, err
+	}
+	return resp.StatusCode, nil
+}
+
 func getAdmin(ctx context.Context, admin, path string, timeout time.Duration) (_ *http.Response, text string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+path, nil)
 	if err != nil {

@@ -26,6 +26,7 @@ const usage = `oncegate puts idempotence in front of a Kafka cluster.
   oncegate demo          lose acknowledgements on purpose and show what is stored
   oncegate audit         find duplicates, gaps and reordering in a topic
   oncegate find          tell what happened to the messages with an id
+  oncegate conflicts     list the skipped messages that wait for a decision
   oncegate restore       put back the messages that a rule has skipped
   oncegate inject        run the Kubernetes webhook that adds the sidecar to pods
   oncegate redirect      send an application's connections to Kafka through Oncegate
@@ -77,6 +78,8 @@ func Run(ctx context.Context, env config.Environ, args []string, stdout, stderr 
 		return auditing.Audit(ctx, env, args[1:], stdout, stderr)
 	case "find":
 		return auditing.Find(ctx, env, args[1:], stdout, stderr)
+	case "conflicts":
+		return auditing.Conflicts(ctx, env, args[1:], stdout, stderr, countFinder(env))
 	case "restore":
 		return auditing.Restore(ctx, env, args[1:], stdout, stderr)
 	case "inject":

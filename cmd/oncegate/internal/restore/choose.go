@@ -26,6 +26,7 @@ type message struct {
 	isFlagged   bool           // a letter whose header says that it differs from its original
 	isPlain     bool           // a letter that equals its original; see Sieve. Only its record key is set
 	isLost      bool           // a letter whose original Kafka has lost
+	isMoved     bool           // a letter that a purge has written again
 	sent        int64          // the earlier of a letter's own timestamp and that in the dead-letter topic
 	skipped     int64          // a letter's Time
 	decided     ledger.Outcome // of the decision that covers a letter; may be empty
@@ -55,6 +56,12 @@ func (m message) isComparable() bool { return m.compared != [2]uint64{} }
 func (m message) isLater(stored message) bool {
 	isFirstCopy := slices.ContainsFunc(m.ruleIDs, func(id [2]uint64) bool { return slices.Contains(stored.ruleIDs, id) })
 	return m.timestamp > stored.timestamp || m.timestamp == stored.timestamp && isFirstCopy
+}
+
+// wasMovedPast reports whether a letter lies behind a later one of its record key that is put back. That one has arrived while a
+// purge was moving this one.
+func (m message) wasMovedPast(r *row) bool {
+	return m.isMoved && r.restored && m.skipped < r.last.skipped
 }
 
 // chooser decides which letters are put back. Call expect for all letters, then stored for the
@@ -278,7 +285,7 @@ func (c *chooser) choose(m message) Verdict {
 		return Again
 	case isKnown && !c.byContent:
 		return overtaken
-	case !isKnown && !c.hasFirstCopy(m), c.mayBeDeleted(m, r), !r.restored && !m.isLater(r.last), c.stayedOut[m.id]:
+	case !isKnown && !c.hasFirstCopy(m), c.mayBeDeleted(m, r), !r.restored && !m.isLater(r.last), c.stayedOut[m.id], m.wasMovedPast(r):
 		c.leave(m)
 		return Outdated
 	}

@@ -26,7 +26,7 @@ func TestDecideTwoConflictsOfOneID(t *testing.T) {
 	clitest.ExpectOpen(t, 0)
 	send(clitest.Payment("a", "1", 99, 1), clitest.Payment("a", "1", 88, 2), clitest.Payment("a", "1", 88, 3), clitest.Payment("a", "1", 5, 4))
 	clitest.ExpectOpen(t, 2)
-	clitest.Expect(t, "check kafka", 0, "Messages may be missing", "open conflicts of payments: 2", clitest.ListConflicts)
+	clitest.Expect(t, "check kafka", 0, "Messages may be missing", "open conflicts of payments: 2", "oncegate conflicts --topic payments")
 	clitest.Expect(t, clitest.ListConflicts, 0, "--letter 0/0\n", "--letter 0/0 --dismiss\n", "--letter 0/1\n", "!--letter 0/2", "!--by")
 
 	for args, says := range map[string]string{
@@ -220,7 +220,7 @@ func TestTwoRulesShareTheirLetters(t *testing.T) {
 	clitest.ExpectOpen(t, 2)
 	clitest.Expect(t, clitest.RestoreLetter+"0/1", 2, "no dead letter of payments at 0/1")
 	clitest.Expect(t, clitest.RestoreLetter+"0/0-1 --dismiss", 0)
-	clitest.Expect(t, "check kafka --strict", 1, "--topic refunds --conflicts", "!--topic payments")
+	clitest.Expect(t, "check kafka --strict", 1, "conflicts --topic refunds", "!--topic payments")
 	clitest.Expect(t, "restore --topic refunds --letter 0/1", 0, "into refunds: 1\n")
 	clitest.ExpectOpen(t, 0)
 }

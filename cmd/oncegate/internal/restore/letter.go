@@ -15,7 +15,7 @@ type Letter struct {
 	deadletter.Letter
 	At      audit.Place   // in the request's Letters
 	Address audit.Address // the same, for people
-	// Time is its timestamp there. With LogAppendTime, that is when it was skipped. Otherwise it is the message's own.
+	// Time is its first timestamp there. With LogAppendTime, that is when it was skipped. Otherwise it is the message's own.
 	Time int64
 	ID   idtext.Match // if the request has IDs
 
@@ -40,7 +40,14 @@ func (l *Letter) sent() int64 {
 // letterOf returns an entry of the dead-letter topic, if it is a committed letter of the request's topic.
 func (req Request) letterOf(b *audit.Batch, e *audit.Entry) (_ Letter, ok bool) {
 	l, ok := deadletter.Unwrap(e.Record())
-	return Letter{Letter: l, At: e.Place(), Address: req.Letters.Locate(e.Place()), Time: e.Timestamp}, ok && l.Topic == req.Topic.Name && !b.Aborted && !b.Open
+	return Letter{Letter: l, At: e.Place(), Address: req.Letters.Locate(e.Place()), Time: TimeOf(&l, e)}, ok && l.Topic == req.Topic.Name && !b.Aborted && !b.Open
+}
+
+// TimeOf returns Letter.Time for the letter in an entry.
+func TimeOf(l *deadletter.Letter, e *audit.Entry) int64 { return l.FirstArrival(arrivalOf(e)).Time }
+
+func arrivalOf(e *audit.Entry) deadletter.Arrival {
+	return deadletter.Arrival{Offset: e.Offset, Time: e.Timestamp}
 }
 
 func recordsOf(letters []Letter) []identity.Record {

@@ -26,10 +26,7 @@ type Sieve struct {
 	digests   *digester
 	progress  Progress
 	waiting   []sifted
-	originals stretches
-	// A letter names no offset if it was sent together with its original. These are their originals' partitions, and their times.
-	partitions  map[int32]bool
-	first, last int64
+	originals originalPlaces
 }
 
 type sifted struct {
@@ -42,7 +39,7 @@ type sifted struct {
 func (s *Survey) NewSieve() *Sieve { return newSieve(&digester{Request: s.req}, s.letters.progress) }
 
 func newSieve(digests *digester, progress Progress) *Sieve {
-	return &Sieve{req: digests.Request, digests: digests, progress: progress, partitions: make(map[int32]bool), first: never}
+	return &Sieve{req: digests.Request, digests: digests, progress: progress}
 }
 
 // Waiting returns how many letters wait for Sift.
@@ -64,12 +61,8 @@ func (s *Sieve) add(l *Letter, m message) {
 	case !m.isComparable():
 		s.Left = append(s.Left, l.At)
 		return
-	case l.FirstOffset >= 0:
-		s.originals.addPlace(placeOfOriginal(l))
-	default:
-		s.partitions[l.FirstPartition] = true
-		s.first, s.last = min(s.first, l.sent()), max(s.last, l.Time, l.Timestamp)
 	}
+	s.originals.add(l)
 	s.waiting = append(s.waiting, sifted{letter: l.At, digest: shortDigest(m.compared)})
 }
 
@@ -78,11 +71,12 @@ func shortDigest(compared [2]uint64) uint64 { return maphash.Comparable(seed, co
 
 // Sift compares the letters that wait.
 func (s *Sieve) Sift(ctx context.Context) error {
-	if err := s.addOriginalsByTime(ctx); err != nil {
+	originals, err := s.originals.in(ctx, s.req.Topic)
+	if err != nil {
 		return err
 	}
 	slices.SortFunc(s.waiting, func(a, b sifted) int { return cmp.Compare(a.digest, b.digest) })
-	err := s.progress.eachBatch(ctx, s.originals.of(s.req.Topic.FromStart()), func(b *audit.Batch) error {
+	err = s.progress.eachBatch(ctx, originals, func(b *audit.Batch) error {
 		if b.Aborted || b.Open {
 			return nil
 		}
@@ -105,31 +99,8 @@ func (s *Sieve) Sift(ctx context.Context) error {
 			s.Left = append(s.Left, one.letter)
 		}
 	}
-	s.waiting, s.originals, s.first, s.last = nil, nil, never, 0
-	clear(s.partitions)
+	s.waiting, s.originals = nil, originalPlaces{}
 	slices.SortFunc(s.Left, audit.Place.Compare)
-	return nil
-}
-
-// addOriginalsByTime adds the stretches that were written around the letters without an offset.
-func (s *Sieve) addOriginalsByTime(ctx context.Context) error {
-	const around = 2000 // milliseconds; an original that is further away only leaves its letter to the chooser
-	if len(s.partitions) == 0 {
-		return nil
-	}
-	from, err := s.req.Topic.Since(ctx, s.first-around)
-	if err != nil {
-		return err
-	}
-	after, err := s.req.Topic.Since(ctx, s.last+around)
-	if err != nil {
-		return err
-	}
-	for _, r := range from.Before(after).Ranges {
-		if s.partitions[r.Partition] {
-			s.originals.add(Span{audit.Place{Partition: r.Partition, Offset: r.Start}, r.End - 1})
-		}
-	}
 	return nil
 }
 

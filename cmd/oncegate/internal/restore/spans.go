@@ -73,7 +73,7 @@ func (req Request) Resolve(spans []Span, named string) (all []Span, _ error) {
 		var topics []string
 		for _, r := range req.Letters.Ranges {
 			at := req.Letters.Locate(audit.Place{Partition: r.Partition})
-			hasOffsets := s.Offset < r.End && r.LogStart <= s.Last
+			hasOffsets := s.Offset < r.End // or had them: after a purge, a place must not come to mean the other topic
 			if at.Partition == s.Partition && (at.Topic == "" || at.Topic == named || named == "" && hasOffsets) {
 				found = append(found, Span{audit.Place{Partition: r.Partition, Offset: s.Offset}, s.Last})
 				topics = append(topics, "--dead-letter "+at.Topic)

@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/oncegate/oncegate/internal/audit"
 	"github.com/oncegate/oncegate/internal/audit/idtext"
@@ -27,6 +28,18 @@ func (s *Survey) Request() Request { return s.req }
 
 // ReadDecisions makes the survey obey the decisions that are in the dead-letter topic now.
 func (s *Survey) ReadDecisions(ctx context.Context) error { return s.letters.readDecisions(ctx, s.req) }
+
+// Sources returns the topics that have flagged letters or decisions in the request's Letters, sorted.
+func (s *Survey) Sources(ctx context.Context) (topics []string, err error) {
+	_, err = s.letters.flaggedIn(ctx, s.req, s.req.Letters)
+	for topic, one := range s.letters.index.topics {
+		if one.flagged != nil {
+			topics = append(topics, topic)
+		}
+	}
+	slices.Sort(topics)
+	return topics, err
+}
 
 // Open returns how many conflicts of the topic were open when the decisions were last read.
 func (s *Survey) Open() int {

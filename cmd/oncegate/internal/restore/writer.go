@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/ids/match"
 	"github.com/oncegate/oncegate/internal/skipped/deadletter"
 	"github.com/oncegate/oncegate/internal/skipped/inbox/ledger"
 )
@@ -137,7 +138,7 @@ func (w Writer) record(ctx context.Context, letters places, outcome deadletter.O
 
 // writeDecisions reads a part of the letters again, since they were not kept, and writes a decision about each one that is wanted.
 func (w Writer) writeDecisions(ctx context.Context, part *audit.Topic, outcome deadletter.Outcome, isInferred bool, wants func(*Letter) (bool, error)) error {
-	req, out := w.Survey.req, portions{send: w.sendDecisions}
+	req, out := w.Survey.req, portions{send: w.sendToLetters}
 	for e, err := range part.Entries(ctx) {
 		if err != nil {
 			return err
@@ -146,7 +147,7 @@ func (w Writer) writeDecisions(ctx context.Context, part *audit.Topic, outcome d
 		if !ok || l.Topic != req.Topic.Name {
 			continue
 		}
-		isWanted, err := wants(&Letter{Letter: l, At: e.Place(), Time: e.Timestamp})
+		isWanted, err := wants(&Letter{Letter: l, At: e.Place(), Time: TimeOf(&l, &e)})
 		if err != nil {
 			return err
 		}
@@ -158,6 +159,13 @@ func (w Writer) writeDecisions(ctx context.Context, part *audit.Topic, outcome d
 		if err := out.add(d.Message(e.Partition, time.Now())); err != nil {
 			return err
 		}
+		// A purge may be running that has not seen this decision, and erases the letter. It leaves what comes after the decision.
+		if outcome == deadletter.Reopened && match.IsOwnLetters(req.Letters.Names()[0]) {
+			moved, _ := deadletter.Move(e.Record(), arrivalOf(&e))
+			if err := out.add(deadletter.Message{Record: moved, Partition: e.Partition}); err != nil {
+				return err
+			}
+		}
 	}
 	if err := ctx.Err(); err != nil {
 		return err
@@ -165,8 +173,8 @@ func (w Writer) writeDecisions(ctx context.Context, part *audit.Topic, outcome d
 	return out.flush()
 }
 
-// sendDecisions sends each decision to the topic of its letter. Their partitions are those of the request's Letters.
-func (w Writer) sendDecisions(all []deadletter.Message) error {
+// sendToLetters sends each decision or moved record to its dead-letter topic. Their partitions are those of the request's Letters.
+func (w Writer) sendToLetters(all []deadletter.Message) error {
 	letters, byTopic := w.Survey.req.Letters, make(map[string][]deadletter.Message)
 	for _, m := range all {
 		at := letters.Locate(audit.Place{Partition: m.Partition})

@@ -14,15 +14,17 @@ type Place struct {
 // Letter is a dead letter.
 type Letter struct {
 	Place
-	Time  int64  // in milliseconds
-	Topic string // where its client sent it
-	Keys  []Key  // one under each of Ledger.Terms. The first names its conflict
+	// MovedBy is how many offsets later than at first it lies, since a purge has written it again. It keeps its order and its time.
+	MovedBy int64
+	Time    int64  // in milliseconds
+	Topic   string // where its client sent it
+	Keys    []Key  // one under each of Ledger.Terms. The first names its conflict
 }
 
 // isBefore goes by the offsets where it can, since a letter may have its client's time.
 func (l *Letter) isBefore(other *Letter) bool {
 	if l.Partition == other.Partition {
-		return l.Offset < other.Offset
+		return l.Offset-l.MovedBy < other.Offset-other.MovedBy
 	}
 	return l.Time < other.Time
 }

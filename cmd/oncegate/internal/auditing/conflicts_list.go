@@ -1,0 +1,178 @@
+package auditing
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
+	"github.com/oncegate/oncegate/internal/audit"
+	"github.com/oncegate/oncegate/internal/audit/idtext"
+	"github.com/oncegate/oncegate/internal/ids/fields"
+	"github.com/oncegate/oncegate/internal/printable"
+)
+
+// This file has what oncegate conflicts prints without --purge.
+
+// conflictsReport is the output of --json.
+type conflictsReport struct {
+	Open   int           `json:"open"`
+	Topics []topicReport `json:"topics"` // those with open conflicts
+	Errors []string      `json:"errors"` // what could not be read, so that Open may be too low
+}
+
+type topicReport struct {
+	Topic      string           `json:"topic"`
+	DeadLetter string           `json:"dead_letter"`
+	Open       int              `json:"open"`
+	Groups     []groupReport    `json:"groups"`
+	Conflicts  []conflictReport `json:"conflicts"`
+
+	advice []string // on the rule
+}
+
+type groupReport struct {
+	Count    int      `json:"count"`
+	Parts    []string `json:"parts"` // null for the conflicts whose originals were not found
+	Commands []string `json:"commands"`
+
+	text  string
+	named int // how many of its conflicts the commands name
+}
+
+type conflictReport struct {
+	ID       *string         `json:"id"`
+	Time     *string         `json:"time"`
+	Letter   audit.Address   `json:"letter"`
+	Original *audit.Place    `json:"original"`
+	Parts    []string        `json:"parts"`
+	Values   []restore.Value `json:"values,omitempty"`
+}
+
+// list goes on after a topic that it can't read, and fails in the end.
+func (run *conflictsRun) list(ctx context.Context, stdout io.Writer) (isAnyOpen bool, _ error) {
+	topics, err := run.topics(ctx)
+	if err != nil {
+		return false, err
+	}
+	report := conflictsReport{Topics: []topicReport{}, Errors: []string{}}
+	for _, topic := range topics {
+		targets := run.targets(topic)
+		if targets == nil && run.topic != "" {
+			fmt.Fprintf(run.stderr, "oncegate conflicts: the rule for %s has conflict=drop, so it counts no conflict as open\n", printable.Text(topic))
+		}
+		for _, t := range targets {
+			if err := run.listTarget(ctx, &report, t); ctx.Err() != nil {
+				return false, ctx.Err()
+			} else if err != nil {
+				report.Errors = append(report.Errors, printable.Text(fmt.Sprintf("the conflicts of %s were not read: %v", topic, err)))
+			}
+		}
+	}
+	out := bufio.NewWriter(stdout)
+	if run.json {
+		err = printSafeJSON(out, report)
+	} else {
+		report.print(out)
+	}
+	if err == nil && len(report.Errors) > 0 {
+		err = errors.New(strings.Join(report.Errors, "\n"))
+	}
+	return report.Open > 0, errors.Join(err, out.Flush())
+}
+
+func (run *conflictsRun) listTarget(ctx context.Context, report *conflictsReport, t *target) error {
+	survey, err := run.openSurvey(ctx, t)
+	if survey == nil || err != nil {
+		return err
+	}
+	list, err := survey.ListOpen(ctx, run.values)
+	if err != nil || len(list.Conflicts) == 0 {
+		return err
+	}
+	r := topicReport{Topic: t.topic, DeadLetter: survey.Request().Letters.Name, Open: len(list.Conflicts)}
+	r.advice = list.Differences().Advice(t.rule.Comparison(), "")
+	for _, g := range list.Groups {
+		r.Groups = append(r.Groups, t.reportOf(g.String(), g.Parts, g.Letters))
+	}
+	if n := len(list.Uncompared); n > 0 {
+		r.Groups = append(r.Groups, t.reportOf(fmt.Sprintf("%d without an original to compare with", n), nil, list.Uncompared))
+	}
+	for _, c := range list.Conflicts {
+		r.Conflicts = append(r.Conflicts, conflictReport{c.ID, idtext.Time(c.Time), c.Letter, c.Original, c.Parts, c.Values})
+	}
+	report.Open, report.Topics = report.Open+r.Open, append(report.Topics, r)
+	return nil
+}
+
+// reportOf describes a group. Its commands name only as many conflicts as a person can go through, and as fit into a few lines.
+func (t *target) reportOf(text string, parts []string, letters restore.Places) groupReport {
+	const maxNamed, maxBytes = 1000, 300
+	named := letters[:min(len(letters), maxNamed)]
+	for len(named.String()) > maxBytes {
+		named = named[:len(named)*3/4]
+	}
+	g := groupReport{Count: len(letters), Parts: parts, text: text, named: len(named)}
+	byTopic := named.ByTopic()
+	for _, topic := range slices.Backward(slices.Sorted(maps.Keys(byTopic))) { // the former one first
+		g.Commands = append(g.Commands, fmt.Sprintf("%s --letter %s --dry-run", t.commandIn(topic), byTopic[topic]))
+	}
+	return g
+}
+
+func (report *conflictsReport) print(out io.Writer) {
+	for _, t := range report.Topics {
+		t.printGroups(out)
+	}
+	for _, t := range report.Topics {
+		fmt.Fprintf(out, "%s, the oldest first:\n", printable.Text(t.Topic))
+		for _, c := range t.Conflicts {
+			c.print(out)
+		}
+		fmt.Fprintln(out)
+	}
+	switch {
+	case len(report.Errors) > 0:
+		fmt.Fprintf(out, "open conflicts, as far as they could be read: %d\n", report.Open)
+	case report.Open == 0:
+		fmt.Fprintln(out, "No conflict is open.")
+	default:
+		fmt.Fprintf(out, "open conflicts: %d\n", report.Open)
+	}
+}
+
+func (t *topicReport) printGroups(out io.Writer) {
+	fmt.Fprintf(out, "open conflicts of %s: %d. Each command below only reads, and shows how to decide.\n", printable.Text(t.Topic), t.Open)
+	left := t.Open
+	for _, g := range t.Groups[:min(len(t.Groups), maxGroups)] {
+		left -= g.Count
+		if g.named < g.Count {
+			g.text += fmt.Sprintf("; the first %d", g.named)
+		}
+		fmt.Fprintf(out, "  %s:\n    %s\n", g.text, strings.Join(g.Commands, "\n    "))
+	}
+	if left > 0 {
+		fmt.Fprintf(out, "  and %d others\n", left)
+	}
+	printAdvice(out, t.advice)
+	fmt.Fprintln(out)
+}
+
+func (c *conflictReport) print(out io.Writer) {
+	parts := "differs in " + fields.Some(c.Parts)
+	switch {
+	case c.Original == nil:
+		parts = "no original to compare with"
+	case len(c.Parts) == 0:
+		parts = "equals its original under this rule"
+	}
+	fmt.Fprintf(out, "  %s  %s  dead letter %v  %s\n", idtext.Shown(c.ID), idtext.Shown(c.Time), c.Letter, parts)
+	for _, v := range c.Values {
+		fmt.Fprintf(out, "    %s: stored %s, skipped %s\n", printable.Text(v.Part), v.Stored, v.Skipped)
+	}
+}
