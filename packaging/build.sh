@@ -5,5 +5,7 @@ set -eu
 to=$1 version=$2 commit=$3
 
 # HTTP/2 is left out: none of Oncegate's servers speaks it, and registries and token endpoints all answer HTTP/1.1.
-CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2 \
+# OpenTelemetry's exporter imports gRPC, whose debug pages use text/template. The linker then keeps every exported method of
+# the program, which takes 14 MB in the file, and 3 MiB or more of memory. grpcnotrace leaves these pages out.
+CGO_ENABLED=0 go build -trimpath -tags nethttpomithttp2,grpcnotrace \
   -ldflags "-s -w -X main.version=$version -X main.commit=$commit" -o "$to" ./cmd/oncegate

@@ -19,6 +19,7 @@ import (
 	"github.com/oncegate/oncegate/internal/socket/peer"
 	"github.com/oncegate/oncegate/internal/store/journal"
 	"github.com/oncegate/oncegate/proxy/ids/idfilter"
+	"github.com/oncegate/oncegate/proxy/ids/idreport"
 	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/proxy/retries/connections"
 	"github.com/oncegate/oncegate/proxy/retries/receipts"
@@ -45,6 +46,7 @@ type Config struct {
 	IDs            *idtable.Table // nil if no topic has a rule
 	Originals      *originals.Finder
 	DeadLetters    *deadletter.Writer
+	Tracer         idreport.Tracer  // nil for none
 	Journal        *journal.Journal // nil for none
 	Writers        *connections.Table
 	Ends           *peer.Watch
@@ -70,7 +72,9 @@ func (c *Config) InitSteps() *Config {
 	}
 	c.doubts.MaxBytes, c.doubts.MaxAge = c.MemoryBudget/8, c.InDoubtTTL
 	c.writer.Common, c.writer.ConnGeneration = c.Common, c.ConnGeneration
-	c.idfilter = idfilter.Config{Common: c.Common, IDs: c.IDs, Windows: c.Windows, Originals: c.Originals, DeadLetters: c.DeadLetters}
+	c.idfilter = idfilter.Config{
+		Common: c.Common, IDs: c.IDs, Windows: c.Windows, Originals: c.Originals, DeadLetters: c.DeadLetters, Tracer: c.Tracer,
+	}
 	c.idfilter.Init()
 	return c
 }

@@ -167,7 +167,7 @@ func (b *bench) buildOncegate(tree string) (string, error) {
 	const script = "packaging/build.sh"
 	cmd := exec.Command("sh", script, binary, "bench", "unknown")
 	if _, err := os.Stat(filepath.Join(tree, script)); err != nil { // a revision from before the script
-		cmd = exec.Command("go", "build", "-trimpath", "-o", binary, "./cmd/oncegate")
+		cmd = exec.Command("go", "build", "-trimpath", "-tags", "grpcnotrace", "-o", binary, "./cmd/oncegate")
 	}
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if b.profiles != "" {

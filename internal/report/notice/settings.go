@@ -72,6 +72,27 @@ var (
 		Logged: AsError,
 		Help:   "See [the injector's alert](../runbook.md#oncegateinjectorcertificateexpires)",
 	})
+	SpansOff = aboutSettings.declare(Kind{
+		Text:   "no spans are sent: …",
+		Remedy: "change the variable, or set OTEL_SDK_DISABLED=true, and restart Oncegate",
+		Level:  Info,
+		Ends:   Restart,
+		Help:   "The `OTEL_…` variables ask for something that Oncegate can't do, such as gRPC. Writes are not affected. See [traces](../operating.md#traces)",
+	})
+	SpansVariableIgnored = aboutSettings.declare(Kind{
+		Text:   "OpenTelemetry's SDK can't use one of its variables, and goes on without it",
+		Remedy: "correct the OTEL_ variable, and restart Oncegate",
+		Level:  Info,
+		Ends:   Restart,
+		Help:   "The field `error` says what is wrong. See [traces](../operating.md#traces)",
+	})
+	SpansNotSent = aboutSettings.declare(Kind{
+		Text:   "spans can't be sent to the collector, and are dropped",
+		Remedy: "check that the collector runs, and that the endpoint is its port for OTLP over HTTP, usually 4318",
+		Level:  Info,
+		Ends:   QuietHour,
+		Help:   "Writes are not affected. The field `error` says why. The line comes at most every ten minutes. See [traces](../operating.md#traces)",
+	})
 	HTTPServerStopped = aboutSettings.declare(Kind{
 		Text:   "an HTTP server stopped",
 		Remedy: "restart Oncegate",

@@ -36,6 +36,7 @@ type Config struct {
 	Windows     *windows.Table
 	Originals   *originals.Finder
 	DeadLetters *deadletter.Writer
+	Tracer      idreport.Tracer // nil for none
 
 	report          idreport.Config
 	unknownPolicies sync.Map // a kafkalog.Policy by topic id, if a broker has refused to tell the cleanup.policy
@@ -46,6 +47,7 @@ type Config struct {
 // Init gives the counters and notices their settings. It must be called before the first connection.
 func (c *Config) Init() {
 	c.report.Common, c.report.IDs, c.report.IsPolicyUnknown = c.Common, c.IDs, c.isPolicyUnknown
+	c.report.Tracer = c.Tracer
 }
 
 // Receipts recognises retries by their content, which is the only way for a record without an id. Package stamping implements it.

@@ -114,6 +114,7 @@ func (t *jobTurn) acknowledge() {
 	}
 	t.report.CountAcknowledged(batch, t.counted)
 	t.report.CountSkipped(batch, isWritten)
+	t.report.TraceSkipped(batch, isWritten, t.progress.IsFlagged)
 	writtenAt := int64(step.UnknownOffset)
 	if t.filled != nil {
 		writtenAt = t.filled.offset

@@ -1,5 +1,5 @@
-// Package idreport counts what a rule has done, and gives its notices: for the metrics, the status page and the log. It decides
-// nothing.
+// Package idreport counts what a rule has done, and gives its notices: for the metrics, the status page, the log and traces. It
+// decides nothing.
 //
 // A notice is a warning for the user, in the log and on the status page. An equal notice is given only once, so a caller may
 // raise it for each batch. A conflict is a record whose id is known with other content. A rule that observes skips nothing, and
@@ -28,6 +28,7 @@ type Config struct {
 	IDs *idtable.Table
 	// IsPolicyUnknown reports whether a broker has refused to tell a topic's cleanup.policy.
 	IsPolicyUnknown func(kafkaid.TopicID) bool
+	Tracer          Tracer // nil for none
 
 	loggedRejected      notices.Once // by topic
 	registry            registryFailures
