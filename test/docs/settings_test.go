@@ -93,7 +93,7 @@ func TestAnnotationsExist(t *testing.T) {
 			setting, isSetting := strings.CutPrefix(a, "oncegate.io/env.")
 			known := strings.Contains(string(code), `"`+strings.TrimPrefix(a, "oncegate.io/")+`"`)
 			if isSetting {
-				known = setting == "SETTING" || settings.Has(setting)
+				known = setting == "SETTING" || settings.Has(setting) || strings.HasPrefix(setting, "OTEL_") // the SDK reads those
 			}
 			if !known {
 				t.Errorf("%s names %s, which does not exist", p.path, a)

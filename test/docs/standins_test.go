@@ -174,7 +174,11 @@ func asGo(args []string) error {
 	if len(args) < 2 {
 		return notRun("go", args)
 	}
-	switch name, _, _ := strings.Cut(args[1], "@"); {
+	target := args[1]
+	if target == "-tags" && len(args) > 3 {
+		target = args[3]
+	}
+	switch name, _, _ := strings.Cut(target, "@"); {
 	case args[0] == "run" && args[1] == "./cmd/oncegate":
 		return asOncegate(args[2:])
 	case args[0] == "run", args[0] == "install":
