@@ -323,7 +323,7 @@ tests:
           - exp_labels: {severity: critical, namespace: pay, rule: "payments json:id"}
             exp_annotations:
               summary: "Conflicts of the rule payments json:id in pay wait for a decision: 2"
-              description: These messages were acknowledged and not stored, since their id was known. Run 'oncegate check kafka' in the Oncegate container of any pod with this rule. It names the next command. The alert ends with the last decision.
+              description: These messages were acknowledged and not stored, since their id was known. Run 'oncegate conflicts' in the Oncegate container of any pod with this rule. It lists them, and only reads. The alert ends with the last decision.
       - alertname: OncegateOpenConflicts
         eval_time: 15m
       - alertname: OncegateNotProtected
