@@ -110,12 +110,19 @@ func TestEachCallerInARaceIsToldWhatTheTopicHas_Slow(t *testing.T) {
 		var round int
 		value := string(e.Record().Value)
 		fmt.Sscanf(value, `{"payment_id":"pay-%d"`, &round)
+		created := 0
 		for caller, got := range told[round] {
+			if got.Status == http.StatusCreated {
+				created++
+			}
 			isAccepted := got.Status == http.StatusCreated || got.Status == http.StatusOK
 			isRight := isAccepted == (sentBy(round, caller) == value) && (isAccepted || got.Status == http.StatusConflict)
 			if !isRight || got.Partition != e.Partition || got.Offset != e.Offset {
 				t.Errorf("%s: got %+v, but partition %d has %s at %d", sentBy(round, caller), got, e.Partition, value, e.Offset)
 			}
+		}
+		if created != 1 {
+			t.Errorf("%d callers are told that they have created %s", created, value)
 		}
 	}
 }

@@ -5,6 +5,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -23,6 +24,9 @@ var (
 	topic    = flag.String("topic", "payments", "the topic for the payments")
 )
 
+// requestHeader has a random value for each request. It shows which of two equal requests has stored the payment.
+const requestHeader = "request-id"
+
 type payment struct {
 	ID      string `json:"payment_id"`
 	Account string `json:"account"`
@@ -35,6 +39,7 @@ type answer struct {
 	MustSend  bool   `json:"must_send"`
 	Partition *int32 `json:"partition,omitempty"`
 	Offset    *int64 `json:"offset,omitempty"`
+	Own       bool   `json:"own"`
 }
 
 func main() {
@@ -65,23 +70,26 @@ func main() {
 	log.Fatal(server.ListenAndServe())
 }
 
-// pay returns 201 for a new payment, 200 for a repeat, and 409 if another payment has its id.
+// pay returns 201 if this request has stored the payment, 200 for a repeat, and 409 if another payment has its id.
 func pay(ctx context.Context, producer sarama.SyncProducer, p payment) (status int, known answer, err error) {
 	value, err := json.Marshal(p)
 	if err != nil {
 		return 0, known, err
 	}
+	requestID := rand.Text()
+	query := url.Values{"topic": {*topic}, "key": {p.Account}, "header": {requestHeader + ":" + requestID}}
 	// Ask first, to answer a repeat or a conflict at once. Without an answer, it is always safe to send.
-	before, err := ask(ctx, p.Account, value)
-	known = before
+	known, err = ask(ctx, query, value)
 	// A conflict need not be sent, since this API refuses it.
-	if err != nil || before.MustSend && before.Result != "conflict" {
+	if err != nil || known.MustSend && known.Result != "conflict" {
 		message := &sarama.ProducerMessage{Topic: *topic, Key: sarama.StringEncoder(p.Account), Value: sarama.ByteEncoder(value)}
+		message.Headers = []sarama.RecordHeader{{Key: []byte(requestHeader), Value: []byte(requestID)}}
 		if _, _, err := producer.SendMessage(message); err != nil {
 			return 0, known, err
 		}
 		// Ask again: another caller may have been faster, and the acknowledgement does not say so.
-		if known, err = ask(ctx, p.Account, value); err != nil {
+		query.Set("own", requestHeader)
+		if known, err = ask(ctx, query, value); err != nil {
 			return 0, known, err
 		}
 	}
@@ -90,14 +98,13 @@ func pay(ctx context.Context, producer sarama.SyncProducer, p payment) (status i
 		return http.StatusConflict, known, nil
 	case known.Result != "stored":
 		return 0, known, fmt.Errorf("after the acknowledgement, the payment is %s", known.Result)
-	case before.Result == "stored":
-		return http.StatusOK, known, nil
+	case known.Own:
+		return http.StatusCreated, known, nil
 	}
-	return http.StatusCreated, known, nil
+	return http.StatusOK, known, nil
 }
 
-func ask(ctx context.Context, key string, value []byte) (a answer, err error) {
-	query := url.Values{"topic": {*topic}, "key": {key}}
+func ask(ctx context.Context, query url.Values, value []byte) (a answer, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+*admin+"/api/message?"+query.Encode(), bytes.NewReader(value))
 	if err != nil {
 		return a, err

@@ -28,6 +28,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		idle:       c.proxy.IdleStats(),
 		ids:        c.proxy.IDStats(),
 		rules:      c.proxy.RuleStates(),
+		lookups:    c.lookups.all(),
 	}
 	now.notices, now.needsAttention = c.status.currentNotices()
 	now.batchesInFlight, now.unresolved = c.proxy.BatchesInFlight(), c.proxy.UnresolvedCopies()

@@ -54,6 +54,14 @@ func (s *Server) ServeLookup(local bool) {
 // serve returns a handler for the questions that read gets from a request.
 func (l *lookupHandler) serve(read func(*http.Request) (lookup.Question, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
+		refuse := func(status int, err error) {
+			if status == http.StatusServiceUnavailable {
+				l.lookups.add(failedLookup)
+			} else {
+				l.lookups.add(invalidLookup)
+			}
+			fail(w, status, err)
+		}
 		ctx, cancel := context.WithTimeout(r.Context(), lookupTime)
 		defer cancel()
 		size := min(max(r.ContentLength, callBytes), maxValueBytes)
@@ -61,25 +69,26 @@ func (l *lookupHandler) serve(read func(*http.Request) (lookup.Question, error))
 			size = maxValueBytes
 		}
 		if l.room.Acquire(ctx, size) != nil {
-			fail(w, http.StatusServiceUnavailable, errors.New("too many questions at once"))
+			refuse(http.StatusServiceUnavailable, errors.New("too many questions at once"))
 			return
 		}
 		defer l.room.Release(size)
 		r.Body = http.MaxBytesReader(w, r.Body, maxValueBytes)
 		q, err := read(r)
 		if _, isLarge := errors.AsType[*http.MaxBytesError](err); isLarge {
-			fail(w, http.StatusRequestEntityTooLarge, fmt.Errorf("the value has more than %d bytes", maxValueBytes))
+			refuse(http.StatusRequestEntityTooLarge, fmt.Errorf("the value has more than %d bytes", maxValueBytes))
 			return
 		} else if err != nil {
-			fail(w, http.StatusBadRequest, err)
+			refuse(http.StatusBadRequest, err)
 			return
 		}
 		switch answer, err := l.answer(ctx, q); {
 		case errors.Is(err, lookup.ErrInvalid):
-			fail(w, http.StatusBadRequest, err)
+			refuse(http.StatusBadRequest, err)
 		case err != nil:
-			fail(w, http.StatusServiceUnavailable, err)
+			refuse(http.StatusServiceUnavailable, err)
 		default:
+			l.lookups.add(answer.Result)
 			respond(w, http.StatusOK, answer)
 		}
 	}
@@ -142,9 +151,12 @@ func readID(r *http.Request) (q lookup.Question, err error) {
 }
 
 func readMessage(r *http.Request) (q lookup.Question, err error) {
-	query, err := parameters(r, "topic", "key", "header", "timestamp", "tombstone")
+	query, err := parameters(r, "topic", "key", "header", "timestamp", "tombstone", "own")
 	if err != nil {
 		return q, err
+	}
+	if query.Has("own") && query.Get("own") == "" {
+		return q, errors.New("own: give the name of a header")
 	}
 	m := new(identity.Record)
 	if query.Has("key") {
@@ -171,7 +183,7 @@ func readMessage(r *http.Request) (q lookup.Question, err error) {
 		}
 		m.Value = nil
 	}
-	return lookup.Question{Topic: query.Get("topic"), Message: m}, nil
+	return lookup.Question{Topic: query.Get("topic"), Message: m, Own: query.Get("own")}, nil
 }
 
 // serveFind gives the page's search box the command that tells the whole story of an id. It has settings in it, so it is

@@ -61,6 +61,13 @@ func TestLookupOverHTTP(t *testing.T) {
 		{"message?topic=orders&key=%zz", stored, 400, "escape"},
 		{"message?topic=orders&header=a", stored, 400, "NAME:VALUE"},
 		{"message?topic=orders&tombstone=true", stored, 400, "no body"},
+		{"message?topic=orders&header=request:1&own=request", stored, 200, `"own":false`}, // the original has no such header
+		{"message?topic=orders&header=request:1&own=", stored, 400, "name of a header"},
+		{"message?topic=orders&header=request:1&own=Request", stored, 400, "exactly one header=Request:VALUE"},
+		{"message?topic=orders&header=request:&own=request", stored, 400, "with a value"},
+		{"message?topic=orders&header=request:1&header=request:2&own=request", stored, 400, "exactly one"},
+		{"message?topic=orders&header=a%2Bcontent:1&own=a%2Bcontent", stored, 400, "one header"},
+		{"id?topic=orders&id=a&own=request", "", 400, "unknown parameter"},
 		{"message", stored, 400, "topic is missing"},
 		{"id?topic=orders", "", 400, "id is missing"},
 		{"message?topic=orders", strings.Repeat(" ", maxValueBytes+1), 413, "bytes"},
@@ -73,6 +80,21 @@ func TestLookupOverHTTP(t *testing.T) {
 		})
 		if code != c.code || !strings.Contains(answer, c.want) || strings.Contains(answer, "secret") {
 			t.Errorf("%s: got %d %s, want %d %s", c.path, code, answer, c.code, c.want)
+		}
+	}
+}
+
+func TestLookupsAreCountedByTheirResult(t *testing.T) {
+	t.Parallel()
+	r := newLookup(t)
+	for _, path := range []string{"id?topic=orders&id=a", "id?topic=orders&id=a", "message?topic=orders", "id?topic=clicks&id=a", "id?topic=orders"} {
+		r.lookUp("127.0.0.1", path, `{"id":"a","secret":2}`)
+	}
+	r.broker.Close()
+	r.lookUp("127.0.0.1", "id?topic=orders&id=a", "")
+	for result, want := range map[string]float64{"stored": 2, "conflict": 1, "no-rule": 1, "invalid": 1, "error": 1, "new": 0} {
+		if got := r.value(`oncegate_lookups_total{result="` + result + `"}`); got != want {
+			t.Errorf("%s: got %v, want %v", result, got, want)
 		}
 	}
 }
