@@ -20,25 +20,47 @@ type Repeat struct {
 // MostRepeats is how many repeats are remembered.
 const MostRepeats = 20
 
-// Repeats remembers the last repeats.
+// Repeats remembers the last repeats. It also remembers the last conflicts apart, or harmless repeats would soon push them out.
 type Repeats struct {
-	mu    sync.Mutex
-	ring  [MostRepeats]Repeat
-	count uint64
+	mu             sync.Mutex
+	all, conflicts repeatRing
 }
 
 // Add remembers a repeat.
 func (r *Repeats) Add(one Repeat) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.all.add(one)
+	if one.Conflicts {
+		r.conflicts.add(one)
+	}
+}
+
+// Last returns the repeats that are remembered, the newest first.
+func (r *Repeats) Last() []Repeat {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.all.list()
+}
+
+// LastConflicts is Last for the conflicts alone.
+func (r *Repeats) LastConflicts() []Repeat {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.conflicts.list()
+}
+
+type repeatRing struct {
+	ring  [MostRepeats]Repeat
+	count uint64
+}
+
+func (r *repeatRing) add(one Repeat) {
 	r.ring[r.count%MostRepeats] = one
 	r.count++
 }
 
-// Last returns the repeats that are remembered, the newest first.
-func (r *Repeats) Last() (all []Repeat) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (r *repeatRing) list() (all []Repeat) {
 	for n := range min(r.count, MostRepeats) {
 		all = append(all, r.ring[(r.count-1-n)%MostRepeats])
 	}

@@ -53,6 +53,15 @@ func (c *Count) HasRead(partition int32, end int64) bool {
 	return i < len(c.Trails) && c.Trails[i].End >= end
 }
 
+// isOf reports whether the count's places are those of some logs. id is that of their topics.
+func (c *Count) isOf(id kafkaid.TopicID, logs []letterLog) bool {
+	isSame := id == c.TopicID && len(logs) >= len(c.Trails)
+	for i, trail := range c.Trails {
+		isSame = isSame && logs[i].end >= trail.End
+	}
+	return isSame
+}
+
 // Counter counts the open conflicts of a rule. It is for one goroutine.
 type Counter struct {
 	all      *Counters
@@ -157,11 +166,7 @@ func (c *Counter) Count(ctx context.Context) (Count, error) {
 
 // follow forgets what the topic no longer has.
 func (c *Counter) follow(id kafkaid.TopicID, logs []letterLog) {
-	isOther := id != c.topicID || len(logs) < len(c.trails)
-	for i, trail := range c.trails {
-		isOther = isOther || logs[i].end < trail.End
-	}
-	if isOther {
+	if soFar := (Count{TopicID: c.topicID, Trails: c.trails}); !soFar.isOf(id, logs) {
 		c.begin(Count{TopicID: id})
 	}
 	c.trails = append(c.trails, make([]ledger.Trail, len(logs)-len(c.trails))...)

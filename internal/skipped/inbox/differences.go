@@ -37,11 +37,12 @@ func (c *Counter) groupsOf(ctx context.Context, logs []letterLog, tally *ledger.
 	if tally.Open == 0 || c.differences.censuses == nil {
 		c.differences.censuses = make(map[string]*fields.Census)
 	}
+	with := comparer{c.rule, &c.group.letters, c.differences.censuses}
 	for _, at := range tally.Sample() {
 		d, isKnown := known[at]
 		if !isKnown {
 			var err error
-			d, err = c.differenceOf(ctx, logs[at.Partition], at.Offset)
+			d, err = with.differenceAt(ctx, logs[at.Partition], at.Offset)
 			if err != nil && !isLasting(err) {
 				continue
 			}
@@ -59,18 +60,31 @@ func isLasting(err error) bool {
 		errors.Is(err, sarama.ErrOffsetOutOfRange) || errors.Is(err, kafkalog.ErrTooMuch)
 }
 
-// differenceOf returns nil if the letter at an offset, or its original, is not found.
-func (c *Counter) differenceOf(ctx context.Context, log letterLog, offset int64) (*fields.Difference, error) {
+// comparer reads a rule's letters, and compares them with their originals.
+type comparer struct {
+	rule     *Rule
+	letters  *letterTopic
+	censuses map[string]*fields.Census // by topic
+}
+
+// differenceAt returns nil if the letter at an offset, or its original, is not found.
+func (c *comparer) differenceAt(ctx context.Context, log letterLog, offset int64) (*fields.Difference, error) {
 	letter, err := c.letterAt(ctx, log, offset)
 	if letter == nil {
 		return nil, err
 	}
-	if c.differences.censuses[letter.Topic] == nil {
-		c.differences.censuses[letter.Topic] = new(fields.Census)
+	return c.differenceOf(ctx, letter)
+}
+
+// differenceOf returns nil if a letter's original is not found.
+func (c *comparer) differenceOf(ctx context.Context, letter *deadletter.Letter) (*fields.Difference, error) {
+	if c.censuses[letter.Topic] == nil {
+		c.censuses[letter.Topic] = new(fields.Census)
 	}
-	s := originalSearch{rule: c.rule, letter: letter, census: c.differences.censuses[letter.Topic]}
+	s := originalSearch{rule: c.rule, letter: letter, census: c.censuses[letter.Topic]}
 	s.reader.Registry, s.reader.Topic = c.rule.Registry, letter.Topic
-	if err := s.run(ctx, c.all.client.Log(c.all.cluster, letter.Topic, letter.FirstPartition)); s.found == nil {
+	all := c.letters.all
+	if err := s.run(ctx, all.client.Log(all.cluster, letter.Topic, letter.FirstPartition)); s.found == nil {
 		return nil, err
 	}
 	comparison := c.rule.Comparison()
@@ -85,11 +99,11 @@ func (c *Counter) differenceOf(ctx context.Context, log letterLog, offset int64)
 	return new(s.census.Difference(comparison, &original, &skipped).Shortened()), nil
 }
 
-func (c *Counter) letterAt(ctx context.Context, log letterLog, offset int64) (letter *deadletter.Letter, err error) {
+func (c *comparer) letterAt(ctx context.Context, log letterLog, offset int64) (letter *deadletter.Letter, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	err = c.group.letters.read(ctx, log, ledger.Span{offset, offset + 1}, func(h *wire.BatchHeader, raw []byte) error {
+	err = c.letters.read(ctx, log, ledger.Span{offset, offset + 1}, func(h *wire.BatchHeader, raw []byte) error {
 		b, err := readBatch(log, h, raw)
 		if err != nil {
 			return err

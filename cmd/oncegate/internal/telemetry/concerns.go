@@ -52,20 +52,23 @@ func (c concerns) about(to audience) *sign {
 	return c.listed[to]
 }
 
-// aboutProducer returns the text of a notice about a protected producer, its topic or its rule. It returns "" if
-// there is none.
-func (c concerns) aboutProducer(v *scene, p *proxy.ProducerState) string {
+func (s *sign) isWarning() bool { return s.level == notice.MayBeLost || s.level == notice.NotProtected }
+
+// blamesNobody reports whether a sign is about a topic's conflicts, whoever has sent them. A sender has a sign of its own.
+func (s *sign) blamesNobody() bool {
+	return s.kind == notice.OpenConflicts || s.kind == notice.ConflictsSkipped
+}
+
+// aboutProducer returns a sign about a protected producer, its topic or its rule. It returns nil if there is none.
+func (c concerns) aboutProducer(v *scene, p *proxy.ProducerState) *sign {
 	if p.Promise == proxy.Nothing || len(c.listed) == 0 {
-		return ""
+		return nil
 	}
 	s := cmp.Or(c.about(audience{p.ClientID, p.Topic}), c.about(audience{p.ClientID, ""}), c.about(audience{"", p.Topic}))
 	if rule := v.ruleOf(p.Topic); s == nil && rule != nil {
 		s = c.about(audience{"", match.Topics(rule.Rule.Topics).InNotice()})
 	}
-	if s == nil {
-		return ""
-	}
-	return s.what
+	return s
 }
 
 // withdrawPromises returns the producers. It marks one as unprotected if Oncegate has seen that its retries were

@@ -79,9 +79,17 @@ type guard struct {
 	what, setting string // for the refusal
 }
 
+// refusal returns why a caller is kept out, or "".
+func (g guard) refusal(r *http.Request) string {
+	if !g.local {
+		return ""
+	}
+	return cmp.Or(notLocal(r), fromOtherSite(r))
+}
+
 func (g guard) protect(h http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if why := cmp.Or(notLocal(r), fromOtherSite(r)); g.local && why != "" {
+		if why := g.refusal(r); why != "" {
 			const text = "%s on this machine only: %s; in Kubernetes use kubectl port-forward, or set %s=all to show it to everyone who reaches ADMIN_ADDRESS"
 			http.Error(w, fmt.Sprintf(text, g.what, why, g.setting), http.StatusForbidden)
 			return

@@ -49,6 +49,8 @@ func (s *Server) ServeLookup(local bool) {
 	g := guard{local: local, what: "the lookup answers", setting: "LOOKUP"}
 	s.mux.Handle("POST "+messagePath, g.protect(l.serve(readMessage)))
 	s.mux.Handle("GET "+idPath, g.protect(l.serve(readID)))
+	s.mux.Handle("GET /api/waiting", g.protect(l.serveWaiting))
+	s.lookupGuard.Store(&g)
 }
 
 // serve returns a handler for the questions that read gets from a request.

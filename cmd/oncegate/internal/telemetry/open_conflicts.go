@@ -22,8 +22,7 @@ import (
 type OpenConflicts struct {
 	*inbox.Watch
 	Rule, Topics, DeadLetter string
-	Newest                   string                  // see inbox.Rule
-	Has                      func(topic string) bool // see inbox.Rule
+	Inbox                    *inbox.Rule
 
 	shownSince atomic.Int64 // in milliseconds; 0 while there is nothing to say
 	// Only NoteCount uses these.
@@ -61,7 +60,7 @@ func (s *Server) openOf(rule string) *ledger.Tally {
 // NoteCount is called at each beat of a watch. It logs what has changed.
 func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 	if status.IsCurrent() {
-		s.proxy.Stats().Messages.DeadLetters.Flagged.NoteRead(w.DeadLetter, w.Has, status.HasRead)
+		s.proxy.Stats().Messages.DeadLetters.Flagged.NoteRead(w.DeadLetter, w.Inbox.Has, status.HasRead)
 	}
 	about := []zap.Field{zap.String("rule", w.Rule), zap.String("dead_letter", w.DeadLetter)}
 	switch {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/oncegate/oncegate/internal/report/notice"
 	"github.com/oncegate/oncegate/proxy"
 	"github.com/oncegate/oncegate/proxy/stats"
 )
@@ -37,6 +38,10 @@ type State struct {
 	IDs     *IDs      `json:"keys"`     // null if no topic has a rule
 	Rules   []Rule    `json:"rules"`    // in their order
 	LeftOut []LeftOut `json:"left_out"` // the last skipped messages, the newest first
+	// LastConflicts is like LeftOut, but repeats take no place in it.
+	LastConflicts []LeftOut `json:"last_conflicts"`
+	// Suggest is the command that looks for the ids of the producers' topics. It is empty if there is a rule, or no producer.
+	Suggest string `json:"suggest"`
 	// Notices say where writes fail, or where protection is off or weaker than asked for. The oldest comes first.
 	Notices     []Notice `json:"notices"`
 	PastNotices []Notice `json:"past_notices"` // those whose cause is gone
@@ -94,7 +99,9 @@ type Producer struct {
 	Promise  string     `json:"promise"`        // once, retry_once, kafka or none
 	Why      string     `json:"why"`            // the reason for the promise
 	Notice   string     `json:"notice"`         // the text of a notice that weakens the promise; "" if there is none
-	Errors   Errors     `json:"errors,omitzero"`
+	// NoticeLevel is the level of that notice. It is info for conflicts that this producer is not known to have sent.
+	NoticeLevel notice.Level `json:"notice_level"`
+	Errors      Errors       `json:"errors,omitzero"`
 }
 
 // Stopped is a duplicate that was stopped.

@@ -27,6 +27,7 @@ type Tally struct {
 	Topics     []string `json:"topics"` // the first few that have some, sorted
 	Newest     Place    `json:"newest"` // an open letter
 	NewestTime int64    `json:"newest_time"`
+	Listed     []Listed `json:"listed"` // the newest open conflicts, the newest first
 
 	sample []sampled // by their ranks
 }
@@ -70,6 +71,9 @@ func (t *Tally) add(other Tally) {
 		}
 	}
 	t.Topics = t.Topics[:min(len(t.Topics), maxTopics)]
+	for _, one := range other.Listed {
+		t.list(one)
+	}
 	for _, one := range other.sample {
 		at, _ := slices.BinarySearchFunc(t.sample, one.rank, func(s sampled, rank uint64) int { return cmp.Compare(s.rank, rank) })
 		t.sample = slices.Insert(t.sample, at, one)
@@ -131,6 +135,7 @@ func (l *Ledger) countPage() {
 		if open := c.openLetters(l.window); len(open) > 0 {
 			last := slices.MaxFunc(open, func(a, b Letter) int { return cmp.Compare(a.Time, b.Time) })
 			p.tally.add(Tally{Open: 1, Topics: []string{last.Topic}, Newest: last.Place, NewestTime: last.Time, sample: []sampled{{key[1], last.Place}}})
+			p.tally.list(Listed{last.Place, last.Time, last.Topic})
 		}
 	}
 }

@@ -1,8 +1,6 @@
-'use strict';
-
-const get = id => document.getElementById(id);
-const number = n => n.toLocaleString('en');
-const plural = (n, one, many) => `${number(n)} ${n === 1 ? one : many}`;
+import {countOf, followConflicts} from './conflicts.js';
+import {ask, fillCommand, get, list, moment, number, plural, put, sentence, short} from './elements.js';
+import {offerLookup} from './lookup.js';
 
 // Search and order are kept in the page's address, so that they survive a reload.
 const view = new URLSearchParams(location.search);
@@ -45,26 +43,6 @@ function latency(seconds) {
   return `${seconds.toFixed(1)} s`;
 }
 
-// put changes a text only if it differs. So a selection stays, and screen readers say nothing twice.
-// Characters that can't be seen, or that would turn the text around, are shown as escapes.
-function put(element, text) {
-  const safe = String(text).replace(/[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, c => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
-  if (element.textContent !== safe) element.textContent = safe;
-}
-
-// short cuts the middle out of a long name. A client id may have 32,767 bytes.
-function short(name) {
-  const letters = [...name];
-  return letters.length > 100 ? `${letters.slice(0, 70).join('')}…${letters.slice(-25).join('')}` : name;
-}
-
-// list fills a container with one copy of a template for each item.
-function list(container, template, items, fill) {
-  while (container.children.length > items.length) container.lastElementChild.remove();
-  while (container.children.length < items.length) container.append(get(template).content.cloneNode(true));
-  items.forEach((item, i) => fill(container.children[i], item));
-}
-
 const keyOf = w => JSON.stringify([w.client_id, w.host, w.topic]);
 
 // rowsOf returns a row for each producer and topic, and after an opened one a row for each of its partitions.
@@ -76,7 +54,8 @@ function promiseOf(p) {
   if (p.errors?.failing) return ['none', levels.writes_fail, ''];
   const byContent = Object.hasOwn(identities, p.identity);
   const name = !hasIDs(p) ? promises[p.promise] : byContent ? 'Equal messages stored once' : 'Each id stored once';
-  if (shown.notices.some(n => n.what === p.notice && n.level === 'may_be_lost')) return ['lost', levels.may_be_lost, 'see the notices above'];
+  if (p.notice_level === 'may_be_lost') return ['lost', levels.may_be_lost, 'see the notices above'];
+  if (p.notice_level === 'info') return [p.promise, name, 'its topic has conflicts, but none is known to be its own'];
   if (p.notice) return ['weaker', name, 'with an exception: see the notices above'];
   return [p.promise, name, !hasIDs(p) ? p.why : byContent ? 'compared by record key and value' : 'its messages have ids'];
 }
@@ -148,11 +127,6 @@ function fillFigure(item, [name, n, isOdd]) {
   item.className = isOdd && n > 0 ? 'odd' : '';
 }
 
-// fillCommand gives each word an element, so that no line ends between the two hyphens of a flag.
-function fillCommand(code, command) {
-  list(code, 'word', command.split(/(?<= )/), put);
-}
-
 // fillProgress shows how far a rule's earlier ids are read. progress is null if none are being read.
 function fillProgress(label, progress) {
   label.hidden = !progress;
@@ -196,7 +170,7 @@ function fillRule(item, [r, inDoubt]) {
     r.conflicts > 0 && `${plural(r.conflicts, 'conflict', 'conflicts')} among them: a known id, but ${r.compare ? 'a difference in the compared parts' : 'other content'}.`,
     ...sampledOf(r.sampled_repeats),
     dead?.written > 0 && `${keepsAll ? 'Skipped messages' : 'Conflicts'} are kept in ${dead.topic}.`,
-    Number.isInteger(dead?.open_conflicts) && `Open conflicts: ${dead.open_conflicts > 10000 ? 'more than 10,000' : number(dead.open_conflicts)}.`,
+    Number.isInteger(dead?.open_conflicts) && `Open conflicts: ${countOf(dead.open_conflicts)}.`,
   ].filter(Boolean).join(' '));
   among.className = inDoubt && r.conflicts > 0 ? 'among odd' : 'among';
   put(keys, `Its window is ${length(r.configured_window_seconds)}, and it knows all ids of the last ${length(r.window_seconds)}. `
@@ -218,7 +192,7 @@ function fillRule(item, [r, inDoubt]) {
 
 // repeatsOf returns the last repeats or the last conflicts, the newest first. Those that follow each other and are alike are counted.
 function repeatsOf(state, areConflicts) {
-  const byID = state.left_out.map(r => ({
+  const byID = (areConflicts ? state.last_conflicts : state.left_out).map(r => ({
     ...r,
     text: `${r.conflict ? 'Known id, but other content' : 'Known id'}. ${r.observed ? 'Stored: only observed' : 'Skipped'}.`,
     place: `partition ${r.original.partition}, offset ${r.original.offset < 0 ? 'unknown' : r.original.offset}`,
@@ -241,12 +215,10 @@ function fillRepeat(now) {
     put(client, short(r.client_id) || 'unknown client');
     put(topic, r.topic);
     put(time, ago(now, r.at));
+    time.title = moment(r.at);
     put(what, [r.text, r.place && `The first copy: ${r.place}.`, r.others && `At least ${r.others} more before it.`].filter(Boolean).join(' '));
   };
 }
-
-// sentence leaves the first word as it is if it is a name, such as that of a variable.
-const sentence = text => text.replace(/^[a-z](?=[a-z']*[ ,:])/, first => first.toUpperCase()).replace(/[^?]$/, '$&.');
 
 // subjectsOf names the first clients and topics of a notice. It omits a topic that is also named with a client.
 function subjectsOf(n) {
@@ -256,15 +228,22 @@ function subjectsOf(n) {
   return few ? `${few}${others}. ` : '';
 }
 
+// commandsIn returns the commands that a text quotes.
+function commandsIn(text) {
+  const quoted = [...text.matchAll(/(?<=^|\s)(['`])(.+?)\1(?!\w)/g)].map(found => found[2]);
+  return [...new Set(quoted.filter(words => /(^|[ /])(oncegate|kubectl|helm|kafka-[\w.-]+) /.test(words)))];
+}
+
 function fillNotice(now, verdict) {
   return (item, n) => {
-    const [head, whom, remedy] = item.children;
+    const [head, whom, remedy, commands] = item.children;
     item.className = n.level;
     put(head.children[0], n.level === verdict ? '' : levels[n.level]);
     put(head.children[1], sentence(n.what));
     const first = ago(now, n.since), last = ago(now, n.last);
     put(whom, `${subjectsOf(n)}First seen ${first}${last === first || last === 'now' ? '' : `, last seen ${last}`}.`);
     put(remedy.children[1], `${n.remedy}.`);
+    list(commands, 'command', commandsIn(n.remedy), fillCommand);
   };
 }
 
@@ -273,6 +252,15 @@ function showHead(level, words) {
   put(get('health'), words);
   get('health').className = level;
   document.title = `${words} · Oncegate`;
+}
+
+// showLackOfRule says what "Protected" means while no rule is enforced.
+function showLackOfRule(state) {
+  get('no-rule').hidden = state.rules.some(r => r.mode === 'enforce');
+  put(get('get-rule'), state.rules.length > 0 ? 'A rule with observe only counts such repeats. To skip them, change observe to enforce.'
+    : 'To store it once, give each message an id, and name that in a rule, such as IDEMPOTENCY_KEYS="payments json:payment_id enforce" (docs/ids.md).'
+      + (state.suggest ? ' This command only reads, and suggests a rule:' : ''));
+  list(get('suggest'), 'command', state.suggest ? [state.suggest] : [], fillCommand);
 }
 
 function showVerdict(state) {
@@ -287,6 +275,7 @@ function showVerdict(state) {
     : level !== 'protected' ? ''
     : past.some(n => n.level === 'may_be_lost') ? 'Oncegate sees nothing wrong now. But messages may have been lost earlier: see the past notices.'
     : 'Oncegate sees nothing wrong. Each producer’s row says what it is promised.');
+  showLackOfRule(state);
   const ranked = state.notices.toSorted((a, b) => rank(a) - rank(b)), infos = ranked.filter(n => n.level === 'info');
   list(get('notices'), 'notice', ranked.filter(n => n.level !== 'info'), fillNotice(now, level));
   list(get('infos'), 'notice', infos, fillNotice(now));
@@ -305,18 +294,14 @@ function fillBroker(row, b) {
   put(state.children[1], b.trouble || (b.connections ? plural(b.connections, 'connection', 'connections') : ''));
 }
 
-// plot draws the values over the whole width, and adds a description in words.
+// plot draws a bar for each value over the whole width, and adds a description in words. A line would fall apart between writes.
 function plot(svg, values, name, text) {
   const width = Math.max(values.length, 12), most = Math.max(...values.filter(v => v !== null), 0);
   const y = v => 40 - 38 * v / (most || 1), from = width - values.length;
   let path = '';
   values.forEach((v, i) => {
     const x = from + i;
-    if (svg.classList.contains('bars')) {
-      if (v) path += `M${x + .12} 40V${y(v)}H${x + .88}V40Z`;
-    } else if (v !== null) {
-      path += `${i && values[i - 1] !== null ? 'L' : 'M'}${x + .5} ${y(v)}${values[i + 1] == null ? 'h.01' : ''}`;
-    }
+    if (v) path += `M${x + .12} 40V${y(v)}H${x + .88}V40Z`;
   });
   svg.setAttribute('viewBox', `0 0 ${width} 40`);
   svg.firstElementChild.setAttribute('d', path);
@@ -375,6 +360,7 @@ function show(state) {
   list(get('rules'), 'rule', state.rules.map(r => [r, r.conflict === 'reject' || doubts(r)]), fillRule);
   get('by-rule').hidden = state.rules.length === 0;
   offerLookup(state);
+  followConflicts(state);
   showProducers(state);
   const repeats = repeatsOf(state, false), conflicts = repeatsOf(state, true);
   list(get('last-conflicts'), 'repeat', conflicts, fillRepeat(now));
@@ -385,55 +371,6 @@ function show(state) {
   get('no-brokers').hidden = state.brokers.length > 0;
 }
 
-let lookups = 0; // only the answer to the last one is shown
-
-// offerLookup suggests the topics that the rules name, and those that have producers with ids.
-function offerLookup(state) {
-  get('lookup').hidden = state.rules.length === 0;
-  const named = state.rules.flatMap(r => r.rule.split(' ')[0].split(',')).filter(name => !/[*!]/.test(name));
-  const topics = [...new Set([...named, ...state.writers.rows.filter(w => w.identity).map(w => w.topic)])];
-  list(get('lookup-topics'), 'choice', topics, put);
-  get('lookup-topic').defaultValue = topics.length === 1 ? topics[0] : '';
-}
-
-function sentenceFor(a) {
-  const offset = a.offset === undefined ? '' : `, at offset ${a.offset}`;
-  const until = a.known_until ? ` The id is known until ${new Date(a.known_until).toLocaleString()}.` : '';
-  return {
-    stored: `Stored: partition ${a.partition} has a message with this id${offset}.${until}`,
-    new: 'Not known: the rule has not seen this id within its window. An older message, or one that is marked as a new delivery, is found only by the command.',
-    pending: 'Pending: a write with this id has begun, and its outcome is not known yet.',
-    'no-id': `That counts as no id: ${a.reason}.`,
-    'no-rule': `Oncegate keeps no ids here: ${a.reason}.`,
-  }[a.result];
-}
-
-async function askAbout(query) {
-  const response = await fetch(`api/id?${query}`);
-  if (response.status === 403) return 'The lookup answers only on Oncegate’s own machine. To use it from here, set LOOKUP=all.';
-  if (response.status === 404) return 'The lookup is switched off: LOOKUP=off.';
-  const answer = await response.json();
-  return response.ok ? sentenceFor(answer) : `Oncegate can’t tell: ${answer.error}.`;
-}
-
-get('lookup-form').onsubmit = async event => {
-  event.preventDefault();
-  const own = ++lookups, story = get('lookup-story');
-  const query = new URLSearchParams({topic: get('lookup-topic').value.trim(), id: get('lookup-id').value.trim()});
-  put(get('lookup-answer'), 'Looking…');
-  story.hidden = true;
-  const [sentence, find] = await Promise.all([
-    askAbout(query).catch(() => 'Oncegate does not answer.'),
-    fetch(`api/find?${query}`).then(response => response.json()).catch(() => ({})),
-  ]);
-  if (own !== lookups) return;
-  put(get('lookup-answer'), sentence);
-  story.hidden = !find.command;
-  fillCommand(story.children[1], find.command || '');
-};
-
-let source, again;
-
 // lost shows that the connection is lost. The old values stay on the page, dimmed.
 function lost() {
   if (document.body.classList.contains('stale')) return;
@@ -441,26 +378,26 @@ function lost() {
   showHead('writes_fail', 'No connection');
   get('verdict').hidden = true;
   get('trouble').hidden = false;
-  put(get('trouble'), heard ? `Oncegate does not answer. This page shows how it was at ${new Date(heard).toLocaleTimeString('en-GB')}, and tries again.` : 'Oncegate does not answer. This page tries again.');
+  put(get('trouble'), heard ? `Oncegate does not answer. This page shows how it was at ${moment(heard)}, and tries again.` : 'Oncegate does not answer. This page tries again.');
 }
 
-function listen() {
+let polls = 0; // only the last one goes on
+let again;
+
+// poll asks for the state every two seconds. An event stream would keep a connection, and a browser has only six for all its tabs.
+async function poll() {
   clearTimeout(again);
-  if (source) source.close();
-  source = new EventSource(`api/events?${view}`);
-  source.onmessage = event => show(JSON.parse(event.data));
-  source.onerror = () => {
-    if (source.readyState !== EventSource.CLOSED) return lost(); // it tries again by itself
-    // There are too many open pages for another stream.
-    fetch(`api/state?${view}`).then(r => r.ok ? r.json() : Promise.reject()).then(show, lost);
-    again = setTimeout(listen, 5000);
-  };
+  const own = ++polls;
+  const state = await ask(`api/state?${view}`).then(r => r.ok ? r.json() : null).catch(() => null);
+  if (own !== polls) return;
+  again = setTimeout(poll, 2000);
+  if (state) show(state); else lost();
 }
 
 function change(name, value) {
   if (value) view.set(name, value); else view.delete(name);
-  history.replaceState(null, '', view.size ? `?${view}` : location.pathname);
-  listen();
+  history.replaceState(null, '', (view.size ? `?${view}` : location.pathname) + location.hash);
+  poll();
 }
 
 function markSort() {
@@ -487,6 +424,6 @@ get('search').oninput = () => {
 };
 get('more').onclick = () => change('limit', String((Number(view.get('limit')) || 50) + 100));
 
-setInterval(() => { if (heard && Date.now() - heard > 10000) lost(); }, 1000); // a machine that hangs closes nothing
+document.onvisibilitychange = () => { if (!document.hidden) poll(); }; // a browser slows the timers of a hidden tab
 markSort();
-listen();
+poll();
