@@ -231,7 +231,7 @@ func TestPageIsLocal(t *testing.T) {
 		r.server.ServeHTTP(w, q)
 		return w
 	}
-	for _, path := range []string{"/", "/status.css", "/status.js", "/unseen.html", "/api/state"} {
+	for _, path := range []string{"/", "/status.css", "/status.js", "/lookup.js", "/unseen.html", "/api/state", "/api/conflicts"} {
 		for _, c := range []struct {
 			from, host string
 			local      bool

@@ -24,6 +24,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/cli"
+	"github.com/oncegate/oncegate/cmd/oncegate/internal/clitest"
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/demo"
 	"github.com/oncegate/oncegate/test/kit/kafka"
 	"github.com/oncegate/oncegate/test/kit/raw"
@@ -32,7 +34,7 @@ import (
 
 var images = flag.String("images", "", "write status.png and status-dark.png into this folder; takes two minutes more")
 
-func TestMain(m *testing.M) { os.Exit(kafka.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(clitest.Main(m, cli.Run)) }
 
 // tab is a browser's tab that shows the page.
 type tab struct {
