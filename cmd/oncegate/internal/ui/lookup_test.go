@@ -3,13 +3,10 @@ package ui
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/chromedp/chromedp"
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"github.com/oncegate/oncegate/internal/kafka/records"
-	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/raw"
 	"github.com/oncegate/oncegate/test/kit/wait"
@@ -17,9 +14,8 @@ import (
 
 func TestTheSearchBoxFindsAnID(t *testing.T) {
 	b, broker := newTab(t), fake.Start(t, kfake.SeedTopics(1, "payments"))
-	rules := []idtable.Rule{{Topics: "payments", By: records.ByParts, Parts: "json:id"}}
-	p, page := withIDs(t, broker.ListenAddrs(), idtable.Config{Rules: rules, Window: time.Hour, Bytes: 1 << 20, Rebuild: true})
-	c, err := raw.Dial(p.Addr().String(), wait.Limit)
+	address, page := startPod(t, broker.ListenAddrs()[0], "IDEMPOTENCY_KEYS=payments json:id enforce")
+	c, err := raw.Dial(address, wait.Limit)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,9 +26,10 @@ func TestTheSearchBoxFindsAnID(t *testing.T) {
 	}
 	b.do(chromedp.Navigate(page))
 	b.until("the only topic is filled in", `document.getElementById('lookup-topic').value === 'payments'`)
+	b.says("rules", "Open conflicts: 0")
 	const says = `document.getElementById('lookup').innerText.replace(/\s+/g, ' ').includes(%q)`
 	for id, texts := range map[string][]string{
-		" a+b <i> ": {"Stored: partition 0 has a message with this id, at offset 1. The id is known until", "--topic payments --id 'a+b <i>'"},
+		" a+b <i> ": {"Stored: partition 0 has a message with this id, at offset 1. The id is known until", "No other message with this id waits", "--topic payments --id 'a+b <i>'"},
 		"pay-2":     {"Not known: the rule", "oncegate find --brokers " + broker.ListenAddrs()[0] + " --topic payments --id pay-2"},
 	} {
 		eval[string](b, `document.getElementById('lookup-id').value = ''`)

@@ -24,7 +24,7 @@ function showList({open, current, conflicts}) {
   get('waiting').hidden = open === 0;
   put(get('waiting-title'), `Open conflicts: ${countOf(open)}`);
   put(get('waiting-detail'), [
-    'Each has the id of a stored message, but other content. It is not in its topic until you put it back.',
+    'Each was skipped, since it has the id of an earlier message, but other content. It stays here until you put it back or dismiss it.',
     conflicts.length < open && `These are the newest ${conflicts.length}.`,
     !current && 'The count is not current, so more or fewer may be open.',
     ...new Set(conflicts.filter(c => c.why_no_id).map(c => sentence(c.why_no_id))),

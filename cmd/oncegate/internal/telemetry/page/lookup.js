@@ -51,7 +51,7 @@ async function followWaits(query, own) {
     const answer = document.hidden ? null : await ask(`api/waiting?${query}`).then(r => r.json()).catch(() => ({error: 'it does not answer'}));
     if (own !== lookups) return;
     if (!answer) showWaits('', 'Looking for its conflicts…');
-    else if (answer.waits) showWaits('may_be_lost', 'Another message with this id waits for a decision. It has other content, and is not in the topic.');
+    else if (answer.waits) showWaits('may_be_lost', 'Another message with this id waits for a decision. It was skipped as a conflict.');
     else if (answer.waits === false) showWaits('', 'No other message with this id waits for a decision.');
     else showWaits('not_protected', `Oncegate can’t tell whether another message with this id waits: ${answer.error}.`);
     await new Promise(done => { setTimeout(done, answer ? 5000 : 500); });

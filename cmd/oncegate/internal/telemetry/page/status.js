@@ -228,10 +228,10 @@ function subjectsOf(n) {
   return few ? `${few}${others}. ` : '';
 }
 
-// commandsIn returns the commands that a text quotes.
+// commandsIn returns the whole commands that a text quotes. One that names no pod or broker is only a hint, and would not run.
 function commandsIn(text) {
   const quoted = [...text.matchAll(/(?<=^|\s)(['`])(.+?)\1(?!\w)/g)].map(found => found[2]);
-  return [...new Set(quoted.filter(words => /(^|[ /])(oncegate|kubectl|helm|kafka-[\w.-]+) /.test(words)))];
+  return [...new Set(quoted.filter(words => /^kubectl | --(brokers|bootstrap-server) /.test(words)))];
 }
 
 function fillNotice(now, verdict) {
