@@ -84,9 +84,10 @@ func TestThePageNamesWhatWaits(t *testing.T) {
 
 	// A pod that starts later knows no client, and reads the same from Kafka.
 	_, later := startPod(t, broker, rule, shared)
-	b.do(chromedp.Navigate(later + link))
+	b.do(chromedp.EmulateViewport(1280, 600), chromedp.Navigate(later+link))
 	b.says("waiting", "Open conflicts: 2 .*"+second)
 	b.says("lookup", waits)
+	b.until("the answer is in sight", `document.getElementById('lookup-waits').getBoundingClientRect().bottom <= innerHeight`)
 
 	clitest.Set(t, "UPSTREAM_BROKERS="+broker, rule)
 	clitest.Expect(t, "restore --topic payments --letter 0/1 --dismiss", 0)

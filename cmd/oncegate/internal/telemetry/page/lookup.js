@@ -7,11 +7,14 @@ let lookups = 0; // only the answer to the last one is shown
 
 export const addressOf = (topic, id) => `#${new URLSearchParams({topic, id})}`;
 
+// revealLookup scrolls to the answer, if there is a question.
+export function revealLookup() {
+  if (!get('lookup-about').hidden) get('lookup').scrollIntoView({block: 'nearest'});
+}
+
 // offerLookup suggests the topics that the rules name, and those that have producers with ids.
 export function offerLookup(state) {
-  const isNew = get('lookup').hidden;
   get('lookup').hidden = state.rules.length === 0 && get('lookup-about').hidden;
-  if (isNew && !get('lookup-about').hidden) get('lookup').scrollIntoView({block: 'nearest'});
   const named = state.rules.flatMap(r => r.rule.split(' ')[0].split(',')).filter(name => !/[*!]/.test(name));
   const topics = [...new Set([...named, ...state.writers.rows.filter(w => w.identity).map(w => w.topic)])];
   list(get('lookup-topics'), 'choice', topics, put);
@@ -71,7 +74,7 @@ async function lookUp() {
   get('lookup-id').value = id;
   put(about.children[0], `The id “${short(id)}” in ${topic}`);
   about.children[1].href = location.pathname + addressOf(topic, id);
-  get('lookup').scrollIntoView({block: 'nearest'});
+  revealLookup();
   const query = new URLSearchParams({topic, id});
   const [answer, find] = await Promise.all([
     askAbout(query).catch(() => ({text: silence, mayWait: false})),
@@ -82,7 +85,7 @@ async function lookUp() {
   story.hidden = !find.command;
   list(story.children[1], 'command', story.hidden ? [] : [find.command], fillCommand);
   if (answer.mayWait) showWaits('', 'Looking for its conflicts…');
-  get('lookup').scrollIntoView({block: 'nearest'});
+  revealLookup();
   if (answer.mayWait) await followWaits(query, own);
 }
 

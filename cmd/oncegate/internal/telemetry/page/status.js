@@ -1,6 +1,6 @@
 import {countOf, followConflicts} from './conflicts.js';
 import {ask, fillCommand, get, list, moment, number, plural, put, sentence, short} from './elements.js';
-import {offerLookup} from './lookup.js';
+import {offerLookup, revealLookup} from './lookup.js';
 
 // Search and order are kept in the page's address, so that they survive a reload.
 const view = new URLSearchParams(location.search);
@@ -331,6 +331,7 @@ function harmless(m) {
 }
 
 function show(state) {
+  const isFirst = !shown;
   heard = Date.now();
   shown = state;
   const now = new Date(state.now), t = state.totals, h = state.history;
@@ -349,7 +350,7 @@ function show(state) {
   put(get('protected-detail'), protectedDetail(t));
   put(get('not-stopped'), t.messages.not_stopped ? `${plural(t.messages.not_stopped, 'message', 'messages')} probably stored twice` : '');
   put(get('latency'), t.latency ? latency(t.latency.median) : '–');
-  put(get('latency-detail'), t.latency ? `to a typical write. 1 in 100 gets over ${latency(t.latency.p99).replace(' ', '\u00a0')}` : 'no request yet');
+  put(get('latency-detail'), t.latency ? `to a typical write. 1 in 100 gets over ${latency(t.latency.p99).replace(' ', '\u00a0')}` : 'no write was timed yet');
   plot(get('stopped-plot'), h.duplicates_stopped, 'Duplicates stopped', number);
   plot(get('protected-plot'), h.records_protected, 'New messages', number);
   plot(get('latency-plot'), h.latency, 'Latency added', latency);
@@ -360,7 +361,7 @@ function show(state) {
   list(get('rules'), 'rule', state.rules.map(r => [r, r.conflict === 'reject' || doubts(r)]), fillRule);
   get('by-rule').hidden = state.rules.length === 0;
   offerLookup(state);
-  followConflicts(state);
+  followConflicts(state).then(() => { if (isFirst) revealLookup(); }); // the list pushes a shared lookup down
   showProducers(state);
   const repeats = repeatsOf(state, false), conflicts = repeatsOf(state, true);
   list(get('last-conflicts'), 'repeat', conflicts, fillRepeat(now));
