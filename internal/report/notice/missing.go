@@ -8,14 +8,17 @@ const (
 	LossGuide    = SkippedGuide + "#a-log-that-went-back"
 )
 
-// ConflictsCommand stands in remedies. Where topic and settings are known, the whole command replaces it.
-const ConflictsCommand = "'oncegate restore --topic TOPIC --conflicts --dry-run'"
+// These commands stand in remedies. Where topic and settings are known, the whole command replaces them.
+const (
+	OpenConflictsCommand = "'oncegate conflicts --topic TOPIC'"
+	ConflictsCommand     = "'oncegate restore --topic TOPIC --conflicts --dry-run'"
+)
 
 var (
 	// OpenConflicts is declared before a process's own notices about conflicts, so the page shows its text.
 	OpenConflicts = aboutMissing.declare(Kind{
 		Text:   "skipped conflicts wait for a decision",
-		Remedy: "run " + ConflictsCommand + ", which says how to put each back or dismiss it (" + SkippedGuide + ")",
+		Remedy: "run " + OpenConflictsCommand + ", which lists them; then put each back, or dismiss it (" + SkippedGuide + ")",
 		Level:  MayBeLost,
 		Ends:   CauseIsGone,
 		Cause:  OfRepeats,

@@ -98,7 +98,7 @@ func conflictAdvice(rule *idtable.Rule) string {
 		observed      = "'oncegate check kafka' names the fields in which they differ: "
 		rejected      = ", or remove conflict=reject; otherwise give each its own id" + link
 		keepThem      = "; otherwise remove conflict=drop from the rule, so that none is lost" + link
-		restore       = "run " + notice.ConflictsCommand + ", which says how to put each back or dismiss it" + link
+		restore       = "run " + notice.OpenConflictsCommand + ", which lists them; then put each back, or dismiss it" + link
 	)
 	var without, with string // for a rule without compare=, and one with it
 	switch {

@@ -62,7 +62,7 @@ func TestThreeWordsKeepAConflictOpen(t *testing.T) {
 	clitest.Expect(t, "find --topic payments --id a --dead-letter oncegate-conflicts.PAYMENTS", 0, "1 missing")
 
 	tools()
-	clitest.Expect(t, "check kafka --strict", 1, "open conflicts of pay*: 1", "restore --topic payouts --conflicts --dry-run")
+	clitest.Expect(t, "check kafka --strict", 1, "open conflicts of pay*: 1", "oncegate conflicts --topic payouts")
 	clitest.Expect(t, "find --topic payments --id a", 0, "a: 1 stored, 1 kept as a conflict, 1 missing\n")
 	clitest.Expect(t, "restore --topic payments --conflicts", 2, "1 differs in json:amount, json:sent\n", "--letter 0/0 --dry-run")
 	clitest.Expect(t, "restore --topic payments --conflicts --id a", 0, "put back into payments: 1\n", "open conflicts of payments: 0")
@@ -93,8 +93,9 @@ func TestContentInTheIDEndsNoAlarm(t *testing.T) {
 		})
 
 		clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, "IDEMPOTENCY_KEYS="+after, "IDEMPOTENCY_KEYS_FILE=")
-		clitest.Expect(t, "check kafka --strict", 1, "open conflicts of payments: 3", "restore --topic payments --conflicts --dry-run")
+		clitest.Expect(t, "check kafka --strict", 1, "open conflicts of payments: 3", "oncegate conflicts --topic payments")
 		clitest.Expect(t, "find --topic payments --id a", 0, "1 may never have been stored", "dead letter 0/0 needs a decision", "!compare=")
+		clitest.Expect(t, "conflicts --topic payments", 1, "open conflicts of payments: 3")
 		clitest.Expect(t, "restore --topic payments --conflicts --dry-run", 1, "--letter 0/0", "--letter 0/1", "--letter 0/2", "!--letter 0/3", "!compare=")
 		clitest.Expect(t, "restore --topic payments --letter 0/0 --dismiss", 0, "open conflicts of payments: 2")
 		clitest.Expect(t, "restore --topic payments --letter 0/1", 0, "open conflicts of payments: 1")

@@ -49,6 +49,7 @@ func TestTheCommandOnThePageWorksWithTLS(t *testing.T) {
 	}
 	clitest.SetWithPorts(t, strings.Split(strings.TrimSpace(string(variables)), "\n")...)
 	// The shell has not kept the settings, so the next command needs them in front, too.
-	clitest.Expect(t, command, 0, prefix+" oncegate restore", "--letter ", "would be put back into payments: 1\n")
-	clitest.Expect(t, strings.Replace(command, "--dry-run", "--id a", 1), 0, "put back into payments: 1\n", "!would")
+	dryRun := clitest.Advice(clitest.Expect(t, command, 1, prefix+" oncegate restore"))[0]
+	putBack := clitest.Advice(clitest.Expect(t, dryRun, 0, prefix+" oncegate restore", "would be put back into payments: 1\n"))[0]
+	clitest.Expect(t, putBack, 0, "put back into payments: 1\n", "!would")
 }

@@ -69,8 +69,8 @@ func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 	case status.Open == 0:
 		s.Log.Info("no conflict is open any more", about...)
 	default:
-		line := s.commandForOpen(w, status.Topics[0])
-		remedy := strings.Replace(notice.OpenConflicts.Remedy, notice.ConflictsCommand, line.Quoted(), 1)
+		line := s.commandForOpen(w.Topics, status.Topics[0])
+		remedy := strings.Replace(notice.OpenConflicts.Remedy, notice.OpenConflictsCommand, line.Quoted(), 1)
 		notice.OpenConflicts.LogShown(s.Log.With(about...), "", zap.Int("open", status.Open), zap.Strings("topics", status.Topics),
 			zap.String("detail", status.Differences()), zap.String("remedy", remedy))
 	}

@@ -30,7 +30,7 @@ func (b *tab) says(id, pattern string) {
 }
 
 // copyAndRun copies the command in an element by keyboard, and runs it in a shell without any setting.
-func (b *tab) copyAndRun(id string, texts ...string) {
+func (b *tab) copyAndRun(id string, code int, texts ...string) {
 	b.t.Helper()
 	b.do(chromedp.Focus(chromedp.CSS("#"+id+" .copy")), chromedp.KeyEvent("\r"))
 	b.says(id, "Copied")
@@ -46,7 +46,7 @@ func (b *tab) copyAndRun(id string, texts ...string) {
 	}
 	b.t.Run("the command in "+id, func(t *testing.T) {
 		clitest.Set(t, strings.FieldsFunc(string(settings), func(c rune) bool { return c == '\n' })...)
-		clitest.Expect(t, command, 0, texts...)
+		clitest.Expect(t, command, code, texts...)
 	})
 }
 
@@ -74,11 +74,11 @@ func TestThePageNamesWhatWaits(t *testing.T) {
 		&& document.querySelectorAll('.promise.lost, .promise.weaker').length === 1`+helpers)
 	b.until("no value is shown", `!/secret|9900/.test(document.getElementById('waiting').innerText + document.getElementById('notices').innerText)`)
 	b.until("each field has a label that can be seen", `[...document.querySelectorAll('input')].every(i => i.labels[0].offsetWidth > i.offsetWidth)`)
-	b.copyAndRun("rules", "pay-2")
+	b.copyAndRun("rules", 1, "pay-2")
 
 	b.do(chromedp.Focus(chromedp.CSS("#waiting a")), chromedp.KeyEvent("\r"))
 	b.says("lookup", `The id “<i>a\+b #&” in payments .*Stored: partition 0 .* until `+time+`\. `+waits)
-	b.copyAndRun("lookup", "1 missing")
+	b.copyAndRun("lookup", 0, "1 missing")
 	b.checkLooks("waiting")
 	link := strings.TrimPrefix(eval[string](b, `document.querySelector('#lookup-about a').href`), page)
 
@@ -113,7 +113,7 @@ func TestWithoutARuleThePageSaysWhatIsProtected(t *testing.T) {
 	clitest.Produce(t, clitest.Producer(t, address), "payments", clitest.ManyPayments("pay", 200, 0)...)
 	b.do(chromedp.Navigate(page))
 	b.says("verdict", "^Protected .* Only retries are protected.* after a crash, is stored twice.*IDEMPOTENCY_KEYS.* --topic payments --suggest")
-	b.copyAndRun("no-rule", "json:id")
+	b.copyAndRun("no-rule", 0, "json:id")
 	b.until("one write gives a bar", `document.querySelector('#latency-plot path').getBBox().height > 30`)
 	b.checkLooks("no rule")
 }

@@ -184,8 +184,8 @@ function fillRule(item, [r, inDoubt]) {
   ].filter(Boolean).join(' '));
   fillProgress(filling, r.filling);
   letters.hidden = commands.length === 0;
-  put(letters.children[0], commands.some(c => c.endsWith('--conflicts --dry-run'))
-    ? 'This dry run changes nothing. It shows what the topic lacks, and the next commands.'
+  put(letters.children[0], commands.some(c => !c.includes(' --by '))
+    ? 'This command changes nothing. It shows what the topic lacks, and the next commands.'
     : 'This counts the missing messages that the earlier rule has skipped. If none was sent again with another id, run it without --dry-run to put them back.');
   list(letters.children[1], 'command', commands, fillCommand);
 }
