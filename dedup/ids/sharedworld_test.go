@@ -106,6 +106,14 @@ func (w *world) learn(c *client) {
 	})
 }
 
+// mayChangeStore reports whether an update still matters. The others are no part of a state. Clients that close each other's
+// slots leave ever more of them, and the world would have no end.
+func (w *world) mayChangeStore(n update) bool {
+	h := w.store[n.id]
+	mayOverwrite := n.stored && !w.exact // see tells
+	return w.bug == overwrite || !h.Stored && (h.Slot == n.slot || mayOverwrite)
+}
+
 // tells adds the arrivals of news at the shared store.
 func (w *world) tells(add adder) {
 	for i, n := range w.updates {

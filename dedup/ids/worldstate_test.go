@@ -107,7 +107,7 @@ func (w *world) key() string {
 		}
 	}
 	for _, n := range w.updates {
-		if !w.store[n.id].Stored || w.bug == overwrite {
+		if w.mayChangeStore(n) {
 			d.held(Held{Stored: n.stored, Slot: n.slot, Place: n.at})
 			d.numbers(int(n.id[0]))
 			underWay = append(underWay, d.take())
