@@ -147,6 +147,7 @@ func startOncegate(b *bench, binary, upstream string, settings ...string) (*prog
 	cmd := exec.Command(binary)
 	cmd.Env = append(os.Environ(), "UPSTREAM_BROKERS="+upstream, "LISTEN_ADDRESS="+addr, "BROKER_LISTEN_COUNT=2",
 		fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d", first+3), "STAMP=on", "MAX_CONNECTIONS=20000", "LOG_LEVEL=warn")
+	cmd.Env = append(cmd.Env, "XDG_STATE_HOME="+b.dir) // for the default of STATE_DIR
 	cmd.Env = append(cmd.Env, settings...)
 	p, err := run(cmd, b.cpus)
 	return p, addr, err
