@@ -158,9 +158,15 @@ func Time(ms int64) *string {
 	return new(time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z"))
 }
 
+const maxBytes = 1000
+
+// LooksShortened reports whether Shortened may have cut a text.
+func LooksShortened(text string) bool {
+	return len(text) > maxBytes-utf8.UTFMax && strings.HasSuffix(text, "…")
+}
+
 // Shortened cuts off what follows the first 1,000 bytes of a text.
 func Shortened(text *string) *string {
-	const maxBytes = 1000
 	if text == nil || len(*text) <= maxBytes {
 		return text
 	}

@@ -29,8 +29,9 @@ you put it back or dismiss it with 'oncegate restore'.
   oncegate conflicts --topic payments --values
 
 The list begins with groups, by the parts in which the conflicts differ from their originals.
-Each group has the command that shows how to decide. The rules come from IDEMPOTENCY_KEYS or
-IDEMPOTENCY_KEYS_FILE. TLS and the login have the same settings as in the proxy.
+Each group has a command that shows its values, and then how to decide. The rules come from
+IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE. TLS and the login have the same settings as in the
+proxy.
 
 Without --purge, it only reads. With it, it erases the conflicts that were decided more than one
 window ago, and their decisions, from Oncegate's own topics for one topic:
@@ -56,6 +57,7 @@ const (
 type conflictsFlags struct {
 	target
 	rules         config.Rules
+	letters       []restore.Span
 	values, json  bool
 	purge, dryRun bool
 }
@@ -113,6 +115,11 @@ func parseConflictsFlags(env config.Environ, args []string, stderr io.Writer) (_
 		}
 		return nil
 	})
+	set.Func("letter", "list only the conflicts whose dead letters are at this `place`, such as 0/5, or in a range such as 0/5-9; repeat the flag for more", func(text string) error {
+		spans, err := restore.ParseSpans(text)
+		f.letters = append(f.letters, spans...)
+		return err
+	})
 	set.BoolVar(&f.values, "values", false, "show what each conflict and its original hold in the parts that differ")
 	set.BoolVar(&f.json, "json", false, "print one JSON object")
 	set.BoolVar(&f.purge, "purge", false, "erase the decided conflicts of --topic, and list nothing")
@@ -128,10 +135,10 @@ func parseConflictsFlags(env config.Environ, args []string, stderr io.Writer) (_
 		return nil, setup.RefuseExtraArguments(set)
 	case err != nil:
 		return nil, err
-	case f.topic == "" && (f.purge || f.deadLetter != ""):
-		return nil, errors.New("--purge and --dead-letter need --topic")
-	case f.purge && (f.values || f.json):
-		return nil, errors.New("--purge excludes --values and --json")
+	case f.topic == "" && (f.purge || f.deadLetter != "" || f.letters != nil):
+		return nil, errors.New("--purge, --letter and --dead-letter need --topic")
+	case f.purge && (f.values || f.json || f.letters != nil):
+		return nil, errors.New("--purge excludes --letter, --values and --json")
 	case len(f.rules) == 0:
 		return nil, errors.New("there is no rule: set IDEMPOTENCY_KEYS or IDEMPOTENCY_KEYS_FILE as Oncegate has it")
 	case f.topic != "" && f.rules.Index(f.topic) < 0:
@@ -157,14 +164,15 @@ func (run *conflictsRun) connect(ctx context.Context) (err error) {
 	return nil
 }
 
-// topics returns the topics with a rule that may have open conflicts. Those of a deleted topic stay open.
-func (run *conflictsRun) topics(ctx context.Context) (topics []string, err error) {
+// topics returns the topics with a rule that may have open conflicts. Those of a deleted topic stay open. unseen has the rules
+// for which there is none, perhaps only since Kafka hides them from the user.
+func (run *conflictsRun) topics(ctx context.Context) (topics []string, unseen config.Rules, err error) {
 	if run.topic != "" {
-		return []string{run.topic}, nil
+		return []string{run.topic}, nil, nil
 	}
 	existing, err := kadm.NewClient(run.client).ListTopics(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	topics = run.rules.OwnLetterSources(existing.Names()) // Kafka may deny their topics for conflicts, and so not list them
 	for name := range existing {
@@ -173,19 +181,30 @@ func (run *conflictsRun) topics(ctx context.Context) (topics []string, err error
 		}
 	}
 	for _, name := range run.rules.DeadLetterTopics() {
-		letters, err := audit.OpenTopic(ctx, run.client, name, audit.Selection{})
+		sources, err := run.sourcesOf(ctx, name)
 		if err != nil {
-			return nil, err
-		}
-		run.indexes[name] = restore.NewIndex()
-		sources, err := restore.NewSurvey(restore.Request{Letters: letters, Topic: new(audit.Topic)}, run.indexes[name], run.bar.begin).Sources(ctx)
-		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		topics = append(topics, sources...)
 	}
+	for n, rule := range run.rules {
+		isOfRule := func(topic string) bool { return run.rules.Index(topic) == n }
+		if rule.WritesOwnLetters() && !slices.ContainsFunc(topics, isOfRule) {
+			unseen = append(unseen, rule)
+		}
+	}
 	slices.Sort(topics)
-	return slices.DeleteFunc(slices.Compact(topics), func(topic string) bool { return run.rules.Index(topic) < 0 }), nil
+	return slices.DeleteFunc(slices.Compact(topics), func(topic string) bool { return run.rules.Index(topic) < 0 }), unseen, nil
+}
+
+// sourcesOf returns the topics that have had conflicts in a topic of dead-letter=.
+func (run *conflictsRun) sourcesOf(ctx context.Context, name string) ([]string, error) {
+	letters, err := audit.OpenTopic(ctx, run.client, name, audit.Selection{})
+	if err != nil {
+		return nil, err
+	}
+	run.indexes[name] = restore.NewIndex()
+	return restore.NewSurvey(restore.Request{Letters: letters, Topic: new(audit.Topic)}, run.indexes[name], run.bar.begin).Sources(ctx)
 }
 
 // targets returns a target for each dead-letter topic of a topic. It has none if its rule has conflict=drop.
@@ -199,7 +218,7 @@ func (run *conflictsRun) targets(topic string) []*target {
 		return []*target{&t}
 	}
 	t.deadLetter = t.rule.DeadLetter
-	if t.hasOnlyConflicts() {
+	if t.hasOnlyConflicts() || run.letters != nil {
 		return []*target{&t}
 	}
 	earlier := t // from before the rule had dead-letter=
@@ -215,17 +234,23 @@ func (run *conflictsRun) openSurvey(ctx context.Context, t *target) (*restore.Su
 	}
 	req.Letters, err = t.openLetters(ctx, run.client)
 	if req.Letters == nil {
+		if err == nil && run.topic != "" && t.deadLetter == t.rule.DeadLetter { // a misspelt name must get no all-clear
+			_, err = audit.OpenTopic(ctx, run.client, t.topic, audit.Selection{})
+		}
 		return nil, err
 	}
+	req.Topic = &audit.Topic{Name: t.topic, Cleanup: "delete"} // the conflicts of a deleted topic stay open until they are dismissed
+	req = req.ForConflicts()
+	survey := restore.NewSurvey(req, run.indexes[t.deadLetter], run.bar.begin)
+	if err := survey.ReadDecisions(ctx); err != nil {
+		return nil, err
+	}
+	// The topic is opened last, so that it has the original of each letter.
 	req.Topic, err = audit.OpenTopic(ctx, run.client, t.topic, audit.Selection{})
-	if errors.Is(err, audit.ErrNoTopic) { // its conflicts stay open until they are dismissed
-		req.Topic, err = &audit.Topic{Name: t.topic, Cleanup: "delete"}, nil
+	if errors.Is(err, audit.ErrNoTopic) && (run.topic == "" || t.hasOnlyConflicts() || survey.Open() > 0) {
+		return survey, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	survey := restore.NewSurvey(req.ForConflicts(), run.indexes[t.deadLetter], run.bar.begin)
-	return survey, survey.ReadDecisions(ctx)
+	return survey.With(req), err
 }
 
 // openLetters returns nil without an error if no conflict has been kept in the target's dead-letter topic.

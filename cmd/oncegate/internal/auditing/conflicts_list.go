@@ -21,9 +21,12 @@ import (
 
 // conflictsReport is the output of --json.
 type conflictsReport struct {
-	Open   int           `json:"open"`
-	Topics []topicReport `json:"topics"` // those with open conflicts
-	Errors []string      `json:"errors"` // what could not be read, so that Open may be too low
+	Open    int           `json:"open"`
+	Checked int           `json:"checked"` // topics
+	Topics  []topicReport `json:"topics"`  // those with open conflicts
+	Errors  []string      `json:"errors"`  // what could not be read, so that Open may be too low
+
+	isSelection bool // --letter has chosen the conflicts
 }
 
 type topicReport struct {
@@ -56,11 +59,14 @@ type conflictReport struct {
 
 // list goes on after a topic that it can't read, and fails in the end.
 func (run *conflictsRun) list(ctx context.Context, stdout io.Writer) (isAnyOpen bool, _ error) {
-	topics, err := run.topics(ctx)
+	topics, unseen, err := run.topics(ctx)
 	if err != nil {
 		return false, err
 	}
-	report := conflictsReport{Topics: []topicReport{}, Errors: []string{}}
+	report := conflictsReport{Topics: []topicReport{}, Errors: []string{}, Checked: len(topics), isSelection: run.letters != nil}
+	for _, rule := range unseen {
+		report.Errors = append(report.Errors, fmt.Sprintf("no topic for the rule %s is seen: it may not exist yet, or the user may lack rights", rule.Topics))
+	}
 	for _, topic := range topics {
 		targets := run.targets(topic)
 		if targets == nil && run.topic != "" {
@@ -91,17 +97,23 @@ func (run *conflictsRun) listTarget(ctx context.Context, report *conflictsReport
 	if survey == nil || err != nil {
 		return err
 	}
-	list, err := survey.ListOpen(ctx, run.values)
+	req := survey.Request()
+	spans, err := req.Resolve(run.letters, t.namedLetters)
+	if err != nil {
+		return err
+	}
+	list, err := survey.ListOpen(ctx, spans, run.values)
 	if err != nil || len(list.Conflicts) == 0 {
 		return err
 	}
-	r := topicReport{Topic: t.topic, DeadLetter: survey.Request().Letters.Name, Open: len(list.Conflicts)}
+	r := topicReport{Topic: t.topic, DeadLetter: req.Letters.Name, Open: len(list.Conflicts)}
 	r.advice = list.Differences().Advice(t.rule.Comparison(), "")
 	for _, g := range list.Groups {
-		r.Groups = append(r.Groups, t.reportOf(g.String(), g.Parts, g.Letters))
+		r.Groups = append(r.Groups, reportOf(g.String(), g.Parts, g.Letters, run.nextCommand(t, g.LooksLikeRepeats())))
 	}
 	if n := len(list.Uncompared); n > 0 {
-		r.Groups = append(r.Groups, t.reportOf(fmt.Sprintf("%d without an original to compare with", n), nil, list.Uncompared))
+		isDeleted := len(req.Topic.Ranges) == 0
+		r.Groups = append(r.Groups, reportOf(fmt.Sprintf("%d without an original to compare with", n), nil, list.Uncompared, run.nextCommand(t, isDeleted)))
 	}
 	for _, c := range list.Conflicts {
 		r.Conflicts = append(r.Conflicts, conflictReport{c.ID, idtext.Time(c.Time), c.Letter, c.Original, c.Parts, c.Values})
@@ -110,8 +122,26 @@ func (run *conflictsRun) listTarget(ctx context.Context, report *conflictsReport
 	return nil
 }
 
+// nextCommand returns how to go on with some dead letters in a topic. A dry run of restore is one flag away from paying twice. So
+// it comes only after the user has chosen a group, and has seen its values. Even then, it dismisses what is likely not to be put
+// back.
+func (run *conflictsRun) nextCommand(t *target, isToDismiss bool) func(topic string, letters restore.Places) string {
+	return func(topic string, letters restore.Places) string {
+		switch {
+		case run.letters == nil:
+			if topic == "" && t.deadLetter != t.rule.DeadLetter {
+				topic = t.deadLetter
+			}
+			return fmt.Sprintf("%s --letter %s --values", t.commands.Open(t.rule, t.topic).With("dead-letter", topic), letters)
+		case isToDismiss:
+			return fmt.Sprintf("%s --letter %s --dismiss --dry-run", t.commandIn(topic), letters)
+		}
+		return fmt.Sprintf("%s --letter %s --dry-run", t.commandIn(topic), letters)
+	}
+}
+
 // reportOf describes a group. Its commands name only as many conflicts as a person can go through, and as fit into a few lines.
-func (t *target) reportOf(text string, parts []string, letters restore.Places) groupReport {
+func reportOf(text string, parts []string, letters restore.Places, command func(string, restore.Places) string) groupReport {
 	const maxNamed, maxBytes = 1000, 300
 	named := letters[:min(len(letters), maxNamed)]
 	for len(named.String()) > maxBytes {
@@ -120,13 +150,18 @@ func (t *target) reportOf(text string, parts []string, letters restore.Places) g
 	g := groupReport{Count: len(letters), Parts: parts, text: text, named: len(named)}
 	byTopic := named.ByTopic()
 	for _, topic := range slices.Backward(slices.Sorted(maps.Keys(byTopic))) { // the former one first
-		g.Commands = append(g.Commands, fmt.Sprintf("%s --letter %s --dry-run", t.commandIn(topic), byTopic[topic]))
+		g.Commands = append(g.Commands, command(topic, byTopic[topic]))
 	}
 	return g
 }
 
 func (report *conflictsReport) print(out io.Writer) {
 	for _, t := range report.Topics {
+		if report.isSelection {
+			fmt.Fprintf(out, "chosen conflicts of %s: %d. Each dry run below changes nothing, and shows how to decide.\n", printable.Text(t.Topic), t.Open)
+		} else {
+			fmt.Fprintf(out, "open conflicts of %s: %d. Each command below only reads, and shows a group's values.\n", printable.Text(t.Topic), t.Open)
+		}
 		t.printGroups(out)
 	}
 	for _, t := range report.Topics {
@@ -139,15 +174,16 @@ func (report *conflictsReport) print(out io.Writer) {
 	switch {
 	case len(report.Errors) > 0:
 		fmt.Fprintf(out, "open conflicts, as far as they could be read: %d\n", report.Open)
+	case report.isSelection:
+		fmt.Fprintf(out, "open conflicts at these places: %d\n", report.Open)
 	case report.Open == 0:
-		fmt.Fprintln(out, "No conflict is open.")
+		fmt.Fprintf(out, "No conflict is open. Topics that can have some, and were checked: %d\n", report.Checked)
 	default:
 		fmt.Fprintf(out, "open conflicts: %d\n", report.Open)
 	}
 }
 
 func (t *topicReport) printGroups(out io.Writer) {
-	fmt.Fprintf(out, "open conflicts of %s: %d. Each command below only reads, and shows how to decide.\n", printable.Text(t.Topic), t.Open)
 	left := t.Open
 	for _, g := range t.Groups[:min(len(t.Groups), maxGroups)] {
 		left -= g.Count

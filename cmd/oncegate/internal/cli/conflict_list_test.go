@@ -64,6 +64,7 @@ func TestEachPodListsTheOpenConflicts(t *testing.T) {
 	for _, c := range []struct{ host, path, want string }{
 		{local, search + "pay-one", `{"waits":true}`},
 		{local, search + "pay-two", `{"waits":false}`},
+		{local, search + strings.Repeat("a", 1000) + "%E2%80%A6", "only the start of a long id"},
 		{local, "/api/waiting?topic=clicks&id=a", "no rule"},
 		{local, "/api/waiting?topic=payments", "id is missing"},
 		{stranger, search + "pay-one", "LOOKUP=all"},

@@ -3,6 +3,7 @@ package restore_test
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +21,20 @@ func paid(id string, amount, attempt int) kgo.Record {
 	return kgo.Record{Value: fmt.Appendf(nil, `{"id":%q,"amount":%d,"attempt":%d}`, id, amount, attempt)}
 }
 
+var groupCommand = regexp.MustCompile(`oncegate conflicts .* --values`)
+
+// follow runs the command of each group in a list, and then the dry run that this prints.
+func follow(t *testing.T, list string, groups int, text string) {
+	t.Helper()
+	commands := groupCommand.FindAllString(list, -1)
+	if len(commands) != groups {
+		t.Fatalf("the commands are %q", commands)
+	}
+	for _, line := range commands {
+		clitest.Expect(t, clitest.Advice(clitest.Expect(t, line, 1, "open conflicts at these places"))[0], 0, text)
+	}
+}
+
 func TestConflictsAreListedByGroups(t *testing.T) {
 	t.Parallel()
 	broker, send := clitest.RuledPayments(t, threeWords)
@@ -29,12 +44,10 @@ func TestConflictsAreListedByGroups(t *testing.T) {
 	send(paid("b", 9900, 1))
 	send(paid("d", 5, 1), paid("d", 5, 3)) // its letter has no offset of the original
 
-	list := clitest.Expect(t, "conflicts", 1, "open conflicts of payments: 4", "3 differ in json:attempt", "--letter 0/0,0/2,0/4 --dry-run\n",
-		"1 differs in json:amount", "--letter 0/1 --dry-run\n", "Who counts in json:attempt?",
-		"  a  2", "Z  dead letter 0/0  differs in json:attempt\n", "  b  2", "dead letter 0/1  differs in json:amount\n", "open conflicts: 4", "!skipped 9900")
-	for _, line := range clitest.Advice(list) {
-		clitest.Expect(t, line, 0, "If Kafka has never had it")
-	}
+	list := clitest.Expect(t, "conflicts", 1, "open conflicts of payments: 4", "3 differ in json:attempt", "--letter 0/0,0/2,0/4 --values\n",
+		"1 differs in json:amount", "--letter 0/1 --values\n", "Who counts in json:attempt?",
+		"  a  2", "Z  dead letter 0/0  differs in json:attempt\n", "  b  2", "dead letter 0/1  differs in json:amount\n", "open conflicts: 4", "!skipped 9900", "!oncegate restore")
+	follow(t, list, 2, "If Kafka has never had it")
 	clitest.Expect(t, "conflicts --topic payments --values", 1, "json:attempt: stored 1, skipped 2\n", "json:amount: stored 5, skipped 9900\n")
 	clitest.ExpectRecords(t, broker, "payments", 4)
 	clitest.ExpectRecords(t, broker, current, 5)
@@ -67,7 +80,7 @@ func TestAFloodHidesNoOtherConflict(t *testing.T) {
 		send(all...)
 	}
 	send(paid("p5999", 6, 0))
-	clitest.Expect(t, "conflicts", 1, "6000 differ in json:attempt; the first 1000:", "--letter 0/0-999 --dry-run", "1 differs in json:amount", "--letter 0/6000 --dry-run")
+	clitest.Expect(t, "conflicts", 1, "6000 differ in json:attempt; the first 1000:", "--letter 0/0-999 --values", "1 differs in json:amount", "--letter 0/6000 --values")
 }
 
 func TestConflictsOfAllRulesAreListed(t *testing.T) {
@@ -86,9 +99,23 @@ func TestConflictsOfAllRulesAreListed(t *testing.T) {
 	clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+broker, rules)
 	list := clitest.Expect(t, "conflicts", 1, "open conflicts of orders: 1", "open conflicts of payments: 1", "open conflicts of payments: 1",
 		"1 without an original", "--dead-letter "+former, "open conflicts of refunds: 1", "open conflicts: 4", "!\u202e")
-	for _, line := range clitest.Advice(list) {
-		clitest.Expect(t, line, 0, "conflict: json:id")
-	}
+	follow(t, list, 4, "conflict: json:id")
+}
+
+func TestNoListedCommandIsOneFlagFromPayingRepeatsTwice(t *testing.T) {
+	t.Parallel()
+	_, send := clitest.RuledPayments(t, threeWords)
+	send(clitest.Payment("a", "1", 5, 0))
+	send(clitest.Payment("a", "1", 5, 1))
+	clitest.Expect(t, groupCommand.FindString(clitest.Expect(t, "conflicts", 1, "!oncegate restore")), 1, "--letter 0/0 --dismiss --dry-run\n")
+}
+
+func TestATopicThatIsNotSeenGetsNoAllClear(t *testing.T) {
+	t.Parallel()
+	clitest.SetWithPorts(t, "UPSTREAM_BROKERS="+clitest.Broker(t, "orders"), "IDEMPOTENCY_KEYS=orders,pay* json:id enforce; refunds-* json:id enforce")
+	clitest.Expect(t, "conflicts", 2, "no topic for the rule refunds-*", "!No conflict is open", "!orders")
+	clitest.Expect(t, "conflicts --topic paymnts", 2, "doesn't exist", "!No conflict is open")
+	clitest.Expect(t, "conflicts --topic orders", 0, "No conflict is open")
 }
 
 func TestDeniedConflictsAreNoAllClear(t *testing.T) {

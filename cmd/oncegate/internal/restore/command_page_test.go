@@ -49,7 +49,8 @@ func TestTheCommandOnThePageWorksWithTLS(t *testing.T) {
 	}
 	clitest.SetWithPorts(t, strings.Split(strings.TrimSpace(string(variables)), "\n")...)
 	// The shell has not kept the settings, so the next command needs them in front, too.
-	dryRun := clitest.Advice(clitest.Expect(t, command, 1, prefix+" oncegate restore"))[0]
+	group := groupCommand.FindString(clitest.Expect(t, command, 1, prefix+" oncegate conflicts"))
+	dryRun := clitest.Advice(clitest.Expect(t, group, 1, prefix+" oncegate restore"))[0]
 	putBack := clitest.Advice(clitest.Expect(t, dryRun, 0, prefix+" oncegate restore", "would be put back into payments: 1\n"))[0]
 	clitest.Expect(t, putBack, 0, "put back into payments: 1\n", "!would")
 }

@@ -255,12 +255,7 @@ func TestAPurgeGivesNoReaderAnAllClear(t *testing.T) {
 				fetch := r.(*kmsg.FetchRequest).Topics[0]
 				isForLetters := fetch.Topic == current || fetch.TopicID == h.TopicInfo(current).TopicID
 				if isForLetters && fetch.Partitions[0].FetchOffset == 0 && !hasPurged.Swap(true) {
-					h.SleepControl(func() {
-						h.write(current, "a")
-						var before kadm.Offsets
-						before.AddOffset(current, 0, 1, -1)
-						kadm.NewClient(h.client).DeleteRecords(t.Context(), before)
-					})
+					h.SleepControl(h.moveFirst)
 				}
 				return nil, nil, false
 			})
@@ -269,6 +264,31 @@ func TestAPurgeGivesNoReaderAnAllClear(t *testing.T) {
 				t.Errorf("exit code %d:\n%s", code, &out)
 			}
 		})
+	}
+}
+
+// The list opens the topic twice. Here a purge falls between the two.
+func TestAPurgeBetweenTwoOpeningsHidesNoConflict(t *testing.T) {
+	t.Parallel()
+	h := newHistory(t, current)
+	h.write(current, "a")
+	var hasPurged atomic.Bool
+	h.ControlKey(int16(kmsg.DescribeConfigs), func(kmsg.Request) (kmsg.Response, error, bool) { // the last request of an opening
+		if !hasPurged.Swap(true) {
+			h.SleepControl(h.moveFirst)
+		}
+		return nil, nil, false
+	})
+	clitest.Expect(t, "conflicts", 1, "dead letter 0/1")
+}
+
+// moveFirst does what a purge does if the topic has only the conflict a.
+func (h *history) moveFirst() {
+	h.write(current, "a")
+	var before kadm.Offsets
+	before.AddOffset(current, 0, 1, -1)
+	if _, err := kadm.NewClient(h.client).DeleteRecords(h.t.Context(), before); err != nil {
+		h.t.Error(err)
 	}
 }
 

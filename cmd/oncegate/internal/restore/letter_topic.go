@@ -14,8 +14,9 @@ import (
 type letterTopic struct {
 	progress Progress
 	index    *Index
-	before   passed     // what it has before the ranges of the request's Letters
-	box      *inbox.Box // says which letters the decisions cover; nil until they are read
+	before   passed       // what it has before the ranges of the request's Letters
+	box      *inbox.Box   // says which letters the decisions cover; nil until they are read
+	boxed    *audit.Topic // what the box has read
 }
 
 // passed counts the messages of the dead-letter topic that are not judged.
@@ -72,6 +73,7 @@ func (t *letterTopic) readDecisions(ctx context.Context, req Request) error {
 		rule = req.inboxRule(decided)
 	}
 	if rule != nil {
+		t.boxed = flagged
 		t.box, err = inbox.Read(ctx, rule, flagged)
 	}
 	return err

@@ -65,8 +65,9 @@ type comparedLetter struct {
 	original, skipped fields.Compared
 }
 
-// ListOpen returns the conflicts that were open when the decisions were read. It needs ForConflicts and ReadDecisions.
-func (s *Survey) ListOpen(ctx context.Context, withValues bool) (*OpenList, error) {
+// ListOpen returns the conflicts that were open when the decisions were read, or only those in some spans. It needs
+// ForConflicts and ReadDecisions.
+func (s *Survey) ListOpen(ctx context.Context, spans []Span, withValues bool) (*OpenList, error) {
 	req := s.req
 	ol := &openLister{Survey: s, withValues: withValues, byID: make(map[string][]*comparedLetter)}
 	if s.Open() == 0 {
@@ -77,15 +78,12 @@ func (s *Survey) ListOpen(ctx context.Context, withValues bool) (*OpenList, erro
 	if ol.ids, err = idtext.NewReader(req.Inbox.ID().Parts(), req.Topic.Name, req.Rule.Registry); err != nil {
 		return nil, err
 	}
-	flagged, err := s.letters.flaggedIn(ctx, req, req.allLetters())
-	if err != nil {
-		return nil, err
-	}
 	isListed := make(map[ledger.Key]bool)
-	err = s.letters.progress.eachBatch(ctx, flagged, func(b *audit.Batch) error {
+	// The request's own Letters may be older, and a purge may have moved all conflicts beyond their end.
+	err = s.letters.progress.eachBatch(ctx, s.letters.boxed, func(b *audit.Batch) error {
 		for i := range b.Entries {
 			l, ok := req.letterOf(b, &b.Entries[i])
-			if !ok || !l.IsFlagged {
+			if !ok || !l.IsFlagged || spans != nil && !isIn(spans, l.At) {
 				continue
 			}
 			err := s.letters.readStanding(ctx, &l, new(message))

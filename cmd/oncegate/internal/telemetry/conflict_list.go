@@ -76,9 +76,11 @@ func (s *status) serveConflicts(w http.ResponseWriter, r *http.Request) {
 // newestConflicts returns a list without its conflicts, and their letters.
 func (s *status) newestConflicts() (list ConflictList, letters []listedLetter) {
 	list.Current = true
+	areOwnRead := s.proxy.Stats().Messages.DeadLetters.Flagged.AreRead("") // before the counts, which are then at least as new
 	for _, rule := range s.proxy.RuleStates() {
 		watches, isListed := s.watchesOf(rule.Name)
-		list.Current = list.Current && (isListed || s.acceptsConflicts(&rule))
+		lacksOwn := rule.Conflicts > 0 && !areOwnRead
+		list.Current = list.Current && (isListed && !lacksOwn || s.acceptsConflicts(&rule))
 		for _, w := range watches {
 			status := w.Status()
 			list.Current = list.Current && status.IsCurrent()

@@ -49,6 +49,8 @@ func (s *status) waits(ctx context.Context, q lookup.Question) (bool, error) {
 		return false, errors.New("the rule has conflict=drop, so its conflicts are not counted")
 	case s.cluster.LacksLogin():
 		return false, errors.New("without a login of its own, Oncegate can't read dead letters")
+	case idtext.LooksShortened(q.ID):
+		return false, errors.New("this is only the start of a long id")
 	case !isListed:
 		return false, errors.New(string(ledger.Outdated))
 	}
