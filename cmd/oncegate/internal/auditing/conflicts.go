@@ -174,7 +174,6 @@ func (run *conflictsRun) topics(ctx context.Context) (topics []string, unseen co
 	if err != nil {
 		return nil, nil, err
 	}
-	topics = run.rules.OwnLetterSources(existing.Names()) // Kafka may deny their topics for conflicts, and so not list them
 	for name := range existing {
 		if match.IsOwnLetters(name) {
 			topics = append(topics, match.SourceOf(name))
@@ -189,10 +188,11 @@ func (run *conflictsRun) topics(ctx context.Context) (topics []string, unseen co
 	}
 	for n, rule := range run.rules {
 		isOfRule := func(topic string) bool { return run.rules.Index(topic) == n }
-		if rule.WritesOwnLetters() && !slices.ContainsFunc(topics, isOfRule) {
+		if rule.KeepsConflictsOpen() && !slices.ContainsFunc(slices.Concat(existing.Names(), topics), isOfRule) {
 			unseen = append(unseen, rule)
 		}
 	}
+	topics = append(topics, run.rules.OwnLetterSources(existing.Names())...) // Kafka may deny their topics for conflicts, and so not list them
 	slices.Sort(topics)
 	return slices.DeleteFunc(slices.Compact(topics), func(topic string) bool { return run.rules.Index(topic) < 0 }), unseen, nil
 }

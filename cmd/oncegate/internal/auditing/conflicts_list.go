@@ -2,6 +2,7 @@ package auditing
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +64,7 @@ func (run *conflictsRun) list(ctx context.Context, stdout io.Writer) (isAnyOpen 
 	if err != nil {
 		return false, err
 	}
-	report := conflictsReport{Topics: []topicReport{}, Errors: []string{}, Checked: len(topics), isSelection: run.letters != nil}
+	report := conflictsReport{Topics: []topicReport{}, Errors: []string{}, isSelection: run.letters != nil}
 	for _, rule := range unseen {
 		report.Errors = append(report.Errors, fmt.Sprintf("no topic for the rule %s is seen: it may not exist yet, or the user may lack rights", rule.Topics))
 	}
@@ -72,6 +73,7 @@ func (run *conflictsRun) list(ctx context.Context, stdout io.Writer) (isAnyOpen 
 		if targets == nil && run.topic != "" {
 			fmt.Fprintf(run.stderr, "oncegate conflicts: the rule for %s has conflict=drop, so it counts no conflict as open\n", printable.Text(topic))
 		}
+		report.Checked += min(1, len(targets))
 		for _, t := range targets {
 			if err := run.listTarget(ctx, &report, t); ctx.Err() != nil {
 				return false, ctx.Err()
@@ -79,6 +81,9 @@ func (run *conflictsRun) list(ctx context.Context, stdout io.Writer) (isAnyOpen 
 				report.Errors = append(report.Errors, printable.Text(fmt.Sprintf("the conflicts of %s were not read: %v", topic, err)))
 			}
 		}
+	}
+	if report.isSelection && report.Open == 0 && len(report.Errors) == 0 { // others may be open, so this is no all-clear
+		report.Errors = append(report.Errors, "no open conflict is at these places; it may be decided, or a purge may have moved it")
 	}
 	out := bufio.NewWriter(stdout)
 	if run.json {
@@ -116,6 +121,9 @@ func (run *conflictsRun) listTarget(ctx context.Context, report *conflictsReport
 		r.Groups = append(r.Groups, reportOf(fmt.Sprintf("%d without an original to compare with", n), nil, list.Uncompared, run.nextCommand(t, isDeleted)))
 	}
 	for _, c := range list.Conflicts {
+		if t.deadLetter != t.rule.DeadLetter { // restore would take a bare place for one in the rule's topic
+			c.Letter.Topic = cmp.Or(c.Letter.Topic, t.deadLetter)
+		}
 		r.Conflicts = append(r.Conflicts, conflictReport{c.ID, idtext.Time(c.Time), c.Letter, c.Original, c.Parts, c.Values})
 	}
 	report.Open, report.Topics = report.Open+r.Open, append(report.Topics, r)

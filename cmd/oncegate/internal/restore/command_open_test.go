@@ -102,6 +102,15 @@ func TestConflictsOfAllRulesAreListed(t *testing.T) {
 	follow(t, list, 4, "conflict: json:id")
 }
 
+func TestAPlaceFromBeforeDeadLetterNamesItsTopic(t *testing.T) {
+	t.Parallel()
+	_, send := clitest.RuledPayments(t, threeWords)
+	send(paid("a", 5, 1))
+	send(paid("a", 6, 1))
+	clitest.Set(t, "IDEMPOTENCY_KEYS="+threeWords+" dead-letter=left-out")
+	follow(t, clitest.Expect(t, "conflicts", 1, "dead letter 0/0 in "+current), 1, "If Kafka has never had it")
+}
+
 func TestNoListedCommandIsOneFlagFromPayingRepeatsTwice(t *testing.T) {
 	t.Parallel()
 	_, send := clitest.RuledPayments(t, threeWords)
@@ -116,6 +125,12 @@ func TestATopicThatIsNotSeenGetsNoAllClear(t *testing.T) {
 	clitest.Expect(t, "conflicts", 2, "no topic for the rule refunds-*", "!No conflict is open", "!orders")
 	clitest.Expect(t, "conflicts --topic paymnts", 2, "doesn't exist", "!No conflict is open")
 	clitest.Expect(t, "conflicts --topic orders", 0, "No conflict is open")
+	clitest.Expect(t, "conflicts --topic orders --dead-letter oncegate-conflicts.ORDRS", 2, "doesn't exist")
+	clitest.Expect(t, "conflicts --topic orders --letter 0/7", 2, "no open conflict is at these places")
+	for _, rule := range []string{"ordrs json:id enforce", "ordrs-* json:id observe"} {
+		clitest.Set(t, "IDEMPOTENCY_KEYS="+rule)
+		clitest.Expect(t, "conflicts", 2, "no topic for the rule ordrs")
+	}
 }
 
 func TestDeniedConflictsAreNoAllClear(t *testing.T) {
