@@ -98,7 +98,8 @@ func conflictAdvice(rule *idtable.Rule) string {
 		observed      = "'oncegate check kafka' names the fields in which they differ: "
 		rejected      = ", or remove conflict=reject; otherwise give each its own id" + link
 		keepThem      = "; otherwise remove conflict=drop from the rule, so that none is lost" + link
-		restore       = "run " + notice.OpenConflictsCommand + ", which lists them; then put each back, or dismiss it" + link
+		restore       = "run " + notice.ConflictsCommand + ", which says how to put each back or dismiss it" + link
+		decide        = "run " + notice.OpenConflictsCommand + ", which lists them; then put each back, or dismiss it" + link
 	)
 	var without, with string // for a rule without compare=, and one with it
 	switch {
@@ -108,8 +109,10 @@ func conflictAdvice(rule *idtable.Rule) string {
 		without, with = addOption+rejected, narrowCompare+rejected
 	case !rule.HasLetters():
 		without, with = addOption+keepThem, narrowCompare+keepThem
-	default:
+	case !rule.KeepsConflicts: // it has letters of them, but counts none as open
 		without, with = addOption+"; otherwise "+restore, restore
+	default:
+		without, with = addOption+"; otherwise "+decide, decide
 	}
 	if rule.Compare == "" {
 		return without

@@ -14,7 +14,7 @@ func TestConflictAdviceFitsTheRule(t *testing.T) {
 		has, lacks string
 	}{
 		{idtable.Rule{}, "remove conflict=drop", restore},
-		{idtable.Rule{KeepsConflicts: true}, "with compare=; otherwise run 'oncegate " + restore, "dead-letter="},
+		{idtable.Rule{KeepsConflicts: true}, "with compare=; otherwise run 'oncegate conflicts --topic TOPIC'", "dead-letter="},
 		{idtable.Rule{DeadLetter: "left-out"}, "with compare=; otherwise run 'oncegate " + restore, "dead-letter="},
 		{idtable.Rule{DeadLetter: "left-out", Compare: "json:amount"}, restore, "with compare="},
 		{idtable.Rule{DeadLetter: "left-out", RejectConflicts: true}, "remove conflict=reject", restore},
