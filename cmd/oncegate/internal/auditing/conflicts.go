@@ -57,7 +57,6 @@ const (
 type conflictsFlags struct {
 	target
 	rules         config.Rules
-	letters       []restore.Span
 	values, json  bool
 	purge, dryRun bool
 }
@@ -115,11 +114,7 @@ func parseConflictsFlags(env config.Environ, args []string, stderr io.Writer) (_
 		}
 		return nil
 	})
-	set.Func("letter", "list only the conflicts whose dead letters are at this `place`, such as 0/5, or in a range such as 0/5-9; repeat the flag for more", func(text string) error {
-		spans, err := restore.ParseSpans(text)
-		f.letters = append(f.letters, spans...)
-		return err
-	})
+	set.Func("letter", "list only the conflicts whose dead letters are at this `place`, such as 0/5, or in a range such as 0/5-9; repeat the flag for more", f.parseLetter)
 	set.BoolVar(&f.values, "values", false, "show what each conflict and its original hold in the parts that differ")
 	set.BoolVar(&f.json, "json", false, "print one JSON object")
 	set.BoolVar(&f.purge, "purge", false, "erase the decided conflicts of --topic, and list nothing")

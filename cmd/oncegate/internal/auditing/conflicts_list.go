@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
@@ -156,9 +154,8 @@ func reportOf(text string, parts []string, letters restore.Places, command func(
 		named = named[:len(named)*3/4]
 	}
 	g := groupReport{Count: len(letters), Parts: parts, text: text, named: len(named)}
-	byTopic := named.ByTopic()
-	for _, topic := range slices.Backward(slices.Sorted(maps.Keys(byTopic))) { // the former one first
-		g.Commands = append(g.Commands, command(topic, byTopic[topic]))
+	for topic, places := range named.ByTopic() {
+		g.Commands = append(g.Commands, command(topic, places))
 	}
 	return g
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/oncegate/oncegate/cmd/oncegate/internal/restore"
@@ -65,9 +63,8 @@ func (f *restoreFlags) refusal(o *restore.Overview, why string) error {
 	printGroup := func(text string, letters restore.Places) {
 		shown += len(letters)
 		fmt.Fprintf(&b, "  %s\n", text)
-		byTopic := letters.ByTopic()
-		for _, topic := range slices.Backward(slices.Sorted(maps.Keys(byTopic))) { // the former one first
-			fmt.Fprintf(&b, "    %s --letter %s --dry-run\n", f.commandIn(topic), byTopic[topic])
+		for topic, places := range letters.ByTopic() {
+			fmt.Fprintf(&b, "    %s --letter %s --dry-run\n", f.commandIn(topic), places)
 		}
 	}
 	for _, g := range o.Groups[:min(len(o.Groups), maxGroups)] {

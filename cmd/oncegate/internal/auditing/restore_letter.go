@@ -14,12 +14,6 @@ import (
 
 // This file has restore --letter and --close-stored.
 
-func (f *restoreFlags) parseLetter(text string) error {
-	spans, err := restore.ParseSpans(text)
-	f.letters = append(f.letters, spans...)
-	return err
-}
-
 func (f *restoreFlags) decides() bool { return f.letters != nil || f.closeStored }
 
 // mode returns the flag that needs the rule's comparison, or nothing.
