@@ -17,7 +17,7 @@ const Beat = 5 * time.Second
 const (
 	// trustedFor outlasts an election, and the death of the reader.
 	trustedFor = 12 * Beat
-	// firstCountWithin is how long a new watch may be without a count, and not say so.
+	// firstCountWithin is how long a new watch may be without a count, and raise no alarm.
 	firstCountWithin = 2 * Beat
 )
 
@@ -76,17 +76,20 @@ func (w *Watch) update(change func(*Status)) {
 	w.status.Store(&s)
 }
 
-// Run works until ctx ends, and calls each after each beat. Without a store, this process counts for itself.
+// Run works until ctx ends, and calls each after each beat, and when a long count ends. Without a store, this process counts for
+// itself.
 func (w *Watch) Run(ctx context.Context, store Store, each func(*Status)) {
 	w.store = store
 	w.update(func(s *Status) { s.began = time.Now() })
-	for beats := time.Tick(Beat); ctx.Err() == nil; {
-		w.beat(ctx)
-		if ctx.Err() == nil {
-			each(w.Status())
-		}
+	beats := time.Tick(Beat)
+	w.beat(ctx)
+	for ctx.Err() == nil {
+		each(w.Status())
 		select {
 		case <-beats:
+			w.beat(ctx)
+		case result := <-w.counting: // until the first count, an open conflict raises no alarm
+			w.endCount(result)
 		case <-ctx.Done():
 		}
 	}
@@ -120,15 +123,19 @@ func (w *Watch) count(ctx context.Context) (ok bool) {
 	case <-time.After(wait):
 		return w.Status().Err == nil // it may only be slow to fail again
 	case result := <-w.counting:
-		w.counting = nil
-		if result.Err != nil {
-			w.update(func(s *Status) { s.Err = result.Err })
-			w.lease.Failed(result.IsDenied())
-			return false
-		}
-		w.take(result.Count, result.At)
-		return true
+		w.endCount(result)
+		return result.Err == nil
 	}
+}
+
+func (w *Watch) endCount(result Status) {
+	w.counting = nil
+	if result.Err != nil {
+		w.update(func(s *Status) { s.Err = result.Err })
+		w.lease.Failed(result.IsDenied())
+		return
+	}
+	w.take(result.Count, result.At)
 }
 
 func (w *Watch) startCount(ctx context.Context) {

@@ -205,6 +205,13 @@ func TestAJobDoesNotTrustYesterdaysCount(t *testing.T) {
 	})
 }
 
+func TestASlowCountDoesNotWaitForTheNextBeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := new(fleet)
+		f.expect(t, 1, time.Second, f.start(t, &pod{takes: time.Second}))
+	})
+}
+
 func TestADamagedCountIsNotTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fleet{entry: fmt.Sprintf(`{"written":%d,"count":{"open":3}}`, time.Now().UnixMilli())}

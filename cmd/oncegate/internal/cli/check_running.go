@@ -53,7 +53,8 @@ func checkRunning(ctx context.Context, env config.Environ, strict bool, stdout, 
 
 // withProblems returns admin with one more route: the one that checkRunning requests. misspelt has the
 // warnings about variables that were meant to protect.
-func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cfg *config.Config, letters *deadLetterWatch, misspelt []string) http.Handler {
+func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cfg *config.Config, letters *deadLetterWatch,
+	ownLetters *ownLetterWatch, misspelt []string) http.Handler {
 	running := &check.Running{Cluster: settings.Cluster, Dialer: settings.Dialer, Bootstrap: cfg.UpstreamBrokers}
 	if cfg.IdempotencyKeys.NeedRegistry() {
 		running.Registry = settings.IDs.Registry
@@ -73,6 +74,9 @@ func withProblems(admin http.Handler, p *proxy.Proxy, settings *proxy.Config, cf
 			problems = append(problems, "IDEMPOTENCY_STORE has not answered yet")
 		case ids.Rebuilding:
 			problems = append(problems, "a rule's ids are being read from Kafka; until that has ended, producers of its topics may wait or get retriable errors")
+		}
+		if why := ownLetters.obstacle(); why != "" {
+			problems = append(problems, why)
 		}
 		return append(problems, letters.problems()...)
 	}

@@ -150,9 +150,11 @@ func TestUsersLearnEarlyThatConflictsCantBeKept(t *testing.T) {
 		whileRunning(t, func() {
 			if !stalls {
 				awaitStartup(t, "")
+				wait.Until(t, "the strict check passes", func() bool { return probe(t, "check", "--strict") == 0 })
 				return
 			}
 			awaitStall(t)
+			clitest.Expect(t, "check --strict", 1, "may not create the topic oncegate-conflicts.ORDERS")
 			wait.Until(t, "nothing else is blocked", func() bool { return probe(t, "check") == 0 })
 		}, settings...)
 	}

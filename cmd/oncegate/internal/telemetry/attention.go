@@ -50,7 +50,7 @@ func levelsNeedingAttention(v *scene, all []sign) map[notice.Level]bool {
 // short time after a loss.
 func (s *sign) needsAttention(v *scene) bool {
 	switch {
-	case s.isPast:
+	case s.isPast, s.isOfStart:
 		return false
 	case s.kind == notice.FillingBehind:
 		// Any backlog causes this, and it takes a second fault to make a duplicate. Reading that fails has another notice.

@@ -33,6 +33,9 @@ type OpenConflicts struct {
 // ShowOpenConflicts sets the watches, by the names of their rules. A rule that is listed without any has no dead letters.
 func (s *Server) ShowOpenConflicts(all map[string][]*OpenConflicts) { s.openConflicts.Store(&all) }
 
+// AwaitLetterTopics says whether Kafka has yet to tell which dead-letter topics exist. So long, watches may be missing.
+func (s *Server) AwaitLetterTopics(isAwaited bool) { s.awaitsLetterTopics.Store(isAwaited) }
+
 // watchesOf returns the watches of a rule, and whether it is listed.
 func (s *Server) watchesOf(rule string) (watches []*OpenConflicts, isListed bool) {
 	if all := s.openConflicts.Load(); all != nil {
@@ -74,7 +77,10 @@ func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 		notice.OpenConflicts.LogShown(s.Log.With(about...), "", zap.Int("open", status.Open), zap.Strings("topics", status.Topics),
 			zap.String("detail", status.Differences()), zap.String("remedy", remedy))
 	}
-	failure := failureToCount(status)
+	var failure *notice.Kind
+	if status.IsOverdue() {
+		failure = failureToCount(status)
+	}
 	switch failure {
 	case w.loggedFailure:
 	case nil:
@@ -90,12 +96,9 @@ func (s *Server) NoteCount(w *OpenConflicts, status *inbox.Status) {
 	}
 }
 
-// failureToCount returns nil unless a count is overdue.
+// failureToCount returns the notice for a count that is not current.
 func failureToCount(status *inbox.Status) *notice.Kind {
-	switch {
-	case !status.IsOverdue():
-		return nil
-	case status.IsDenied():
+	if status.IsDenied() {
 		return notice.LettersDenied
 	}
 	return notice.ConflictsUncounted
@@ -103,6 +106,11 @@ func failureToCount(status *inbox.Status) *notice.Kind {
 
 // countedConflicts returns the signs of all watches.
 func (s *status) countedConflicts(v *scene) (all []sign) {
+	if s.awaitsLetterTopics.Load() {
+		one := newSign(notice.ConflictsUncounted, Subject{})
+		one.since, one.last, one.isOfStart = v.now, v.now, true
+		all = append(all, one)
+	}
 	for _, rule := range v.rules {
 		watches, _ := s.watchesOf(rule.Name)
 		for _, w := range watches {
@@ -111,6 +119,9 @@ func (s *status) countedConflicts(v *scene) (all []sign) {
 				all = append(all, one)
 			}
 		}
+	}
+	if s.cluster.LacksLogin() || s.notReady() != "" { // no count can begin, and another notice says why
+		all = slices.DeleteFunc(all, func(one sign) bool { return one.isOfStart })
 	}
 	return all
 }
@@ -130,12 +141,14 @@ func (w *OpenConflicts) signs(now time.Time) (all []sign) {
 		}
 		all = append(all, one)
 	}
-	if failure := failureToCount(status); failure != nil {
+	if !status.IsCurrent() {
 		detail := w.DeadLetter
 		if status.Err != nil {
 			detail = shortened(detail + ": " + status.Err.Error())
 		}
-		all = append(all, newSign(failure, Subject{Detail: detail}))
+		one := newSign(failureToCount(status), Subject{Detail: detail})
+		one.isOfStart = !status.IsOverdue()
+		all = append(all, one)
 	}
 	since := now
 	if at := w.shownSince.Load(); at != 0 {
