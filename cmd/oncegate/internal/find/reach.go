@@ -10,7 +10,11 @@ import (
 type dated struct{ offset, timestamp int64 }
 
 func newReach(t *audit.Topic) *Reach {
-	return &Reach{Name: t.Name, Ranges: slices.Clone(t.Ranges), Compacted: t.Compacted(), oldest: -1, first: make(map[int32]dated)}
+	names := t.Names() // of two topics for conflicts, the last gets the new ones
+	return &Reach{
+		Name: names[len(names)-1], Ranges: slices.Clone(t.Ranges), Compacted: t.Compacted(),
+		title: t.Name, oldest: -1, first: make(map[int32]dated),
+	}
 }
 
 func (r *Reach) add(e *audit.Entry) {

@@ -149,6 +149,7 @@ type Reach struct {
 	WholeSince *string `json:"whole_since"`
 	Compacted  bool    `json:"compacted"`
 
+	title  string          // names all topics that were read
 	oldest int64           // negative if there is none
 	first  map[int32]dated // the first message, by partition
 }

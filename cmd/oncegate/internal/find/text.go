@@ -195,7 +195,7 @@ func nameOf(p *audit.Place) string {
 }
 
 func (r *Reach) write(b *strings.Builder) {
-	fmt.Fprintf(b, "read %s: %d messages", r.Name, r.Messages)
+	fmt.Fprintf(b, "read %s: %d messages", r.title, r.Messages)
 	if r.Oldest != nil {
 		fmt.Fprintf(b, ", back to %s", *r.Oldest)
 	}

@@ -56,6 +56,7 @@ func TestAConflictInBothTopicsIsOne(t *testing.T) {
 	clitest.ExpectOpen(t, 3)
 	clitest.Expect(t, "conflicts --json", 1, `"dead_letter": "`+current+`"`, `"topic": "`+former+`"`)
 	clitest.Expect(t, clitest.FindPayments+"--id b", 0, "2 kept as a conflict, 1 missing", "dead letter 0/1 in "+former, "dead letter 0/1 in "+current)
+	clitest.Expect(t, clitest.FindPayments+"--id b --json", 0, `"dead_letter_topic"`, `"`+current+`"`, "!"+former+" and ")
 	clitest.Expect(t, clitest.RestoreLetter+"0/0", 2, "two topics have the place 0/0", "nothing was written")
 	clitest.Expect(t, clitest.RestorePayments+"--conflicts", 2, former+" --topic payments --letter 0/0-1 --dry-run", current+" --topic payments --letter 0/0 --dry-run")
 
