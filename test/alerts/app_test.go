@@ -40,11 +40,12 @@ type app struct {
 	store      *redis.Server
 
 	// An incident may change these before start.
-	job       string
-	upstream  []string
-	storeAddr string
-	mode      string
-	letters   string // the dead-letter topic
+	job           string
+	upstream      []string
+	storeAddr     string
+	mode          string
+	letters       string    // the dead-letter topic
+	clientOptions []kgo.Opt // of all its clients
 
 	pods       []*pod
 	podsSoFar  int
@@ -106,6 +107,7 @@ func (a *app) remove(p *pod) {
 }
 
 func (a *app) newClient(p *pod, opts ...kgo.Opt) *kgo.Client {
+	opts = append(opts, a.clientOptions...)
 	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(p.Bootstrap()), kgo.DefaultProduceTopic(a.name), kgo.ClientID("shop"))...)
 	must(a, err)
 	a.Cleanup(c.Close)

@@ -315,9 +315,11 @@ func topicIsDeleted(a *app) {
 // The store answers slowly, and no client times out. The test asks for the verdict more often than Prometheus.
 func backlogMoves(a *app) {
 	a.storeAddr = redis.Limit(a.T, a.store.Addr, 1500).Addr
+	// A pod's own client waits behind the backlog, too, and that can take longer than its usual 20 seconds.
+	a.clientOptions = []kgo.Opt{kgo.RequestTimeoutOverhead(5 * time.Minute)}
 	a.start()
 	for _, p := range a.pods {
-		a.keepPaying(a.newClient(p, kgo.MaxBufferedRecords(3000), kgo.RequestTimeoutOverhead(5*time.Minute)), 0)
+		a.keepPaying(a.newClient(p, kgo.MaxBufferedRecords(3000)), 0)
 	}
 	hasNote := false
 	for end := time.Now().Add(firesWithin); time.Now().Before(end); time.Sleep(2 * time.Second) {

@@ -38,7 +38,7 @@ func newShop(t *testing.T, c *kafka.Cluster, name string, old, recent, repeats i
 	rule := fmt.Sprintf("IDEMPOTENCY_KEYS=%s json:payment_id enforce compare=json:amount+json:account dead-letter=%[1]s-skipped", s.topic)
 	port := kafka.Ports(t, 6) // the check tries them
 	s.env = strings.Fields(fmt.Sprintf("ADMIN_ADDRESS=127.0.0.1:%d LISTEN_ADDRESS=127.0.0.1:%d BROKER_LISTEN_BASE=%d BROKER_LISTEN_COUNT=4", port, port+1, port+2))
-	s.env = append(s.env, rule, "UPSTREAM_BROKERS="+c.Bootstrap()[0])
+	s.env = append(s.env, rule, "UPSTREAM_BROKERS="+c.Bootstrap()[0], "STATE_DIR="+t.TempDir())
 	g := gate.Start(t, binary, c.Bootstrap(), "", rule, "IDEMPOTENCY_BYTES=256MiB")
 	s.pay(t, c.Bootstrap()[0], 0, old, 0, 72*time.Hour, 1)
 	s.pay(t, g.Bootstrap(), old, repeats/2, 0, time.Minute, 2) // the letter of a repeat in the same batch names no offset
