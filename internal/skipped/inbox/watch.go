@@ -88,7 +88,7 @@ func (w *Watch) Run(ctx context.Context, store Store, each func(*Status)) {
 		select {
 		case <-beats:
 			w.beat(ctx)
-		case result := <-w.counting: // until the first count, an open conflict raises no alarm
+		case result := <-w.counting: // not only at the next beat, since the verdict waits for the first count
 			w.endCount(result)
 		case <-ctx.Done():
 		}

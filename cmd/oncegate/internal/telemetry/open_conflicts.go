@@ -33,7 +33,7 @@ type OpenConflicts struct {
 // ShowOpenConflicts sets the watches, by the names of their rules. A rule that is listed without any has no dead letters.
 func (s *Server) ShowOpenConflicts(all map[string][]*OpenConflicts) { s.openConflicts.Store(&all) }
 
-// AwaitLetterTopics says whether Kafka has yet to tell which dead-letter topics exist. So long, watches may be missing.
+// AwaitLetterTopics says whether Kafka has yet to tell which dead-letter topics exist. Until it has, some have no watch.
 func (s *Server) AwaitLetterTopics(isAwaited bool) { s.awaitsLetterTopics.Store(isAwaited) }
 
 // watchesOf returns the watches of a rule, and whether it is listed.
