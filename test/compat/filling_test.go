@@ -16,6 +16,10 @@ import (
 
 var fillingOneTopic = []string{"IDEMPOTENCY_KEYS=by-header header:id enforce", "IDEMPOTENCY_REBUILD=on"}
 
+// fillingAfterABoot lets the bookmarks of a fixture hold on any machine. Without STATE_FSYNC, a restart of the machine may have
+// cut off the journal, so Oncegate reads the topic again.
+var fillingAfterABoot = append([]string{"STATE_FSYNC=on"}, fillingOneTopic...)
+
 const bookmarksFile = "keys/bookmarks.json"
 
 // hasOffset reports whether a bookmarks.json has one topic, and has read that up to an offset.

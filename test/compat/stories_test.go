@@ -89,7 +89,7 @@ var stories = []story{
 	{name: "old-records-redis", releases: sinceLastValues, env: rules, redis: true, write: writeOldRecords, retries: oldRecordRetries, check: checkOldRecords},
 	{name: "checked", releases: sinceLastValues, env: rules, redis: true, write: writeChecked, check: checkChecked},
 	{name: "bookmarks", releases: sinceBookmarks, env: filling, redis: true, write: writeBookmarks, check: checkBookmarks},
-	{name: "bookmarks-file", releases: sinceDates, env: fillingOneTopic, write: writeBookmarksFile, check: checkBookmarksFile},
+	{name: "bookmarks-file", releases: sinceDates, env: fillingAfterABoot, write: writeBookmarksFile, check: checkBookmarksFile},
 	{name: "dated", releases: sinceDates, env: fillingOneTopic, redis: true, write: writeDated, check: checkDated},
 	{name: "second-copy", releases: sinceDates, env: fillingForYears, redis: true, write: writeSecondCopy, check: checkSecondCopy},
 	{name: "conflicts", releases: []string{"db18fc32"}, env: []string{comparing}, write: writeConflicts, check: checkConflicts},
