@@ -234,7 +234,7 @@ func (s *sharedStore) barrierOf(b *Batch, recordKey uint64) replay.Barrier {
 // saveBarriers sends changes of barriers to the server, for the other Oncegates. It does not wait, since the lock is held.
 // Batch.AwaitOpenings waits for the openings later.
 func (s *sharedStore) saveBarriers(b *Batch, all []replay.Change) {
-	if sent := s.server.ChangeBarriers(b.partition(), all, s.table.WindowOf(b.Rule)); sent != nil {
+	if sent := s.server.ChangeBarriers(b.partition(), all, s.table.windowInStore(b)); sent != nil {
 		b.openings = append(b.openings, sent)
 	}
 }

@@ -54,7 +54,7 @@ func (s *sharedStore) LookUp(ctx context.Context, all []*Batch, beginWait BeginW
 	claims := make([]*redisstore.Batch, len(all))
 	for i, b := range all {
 		s.table.openEarly(b) // the barriers of its tombstones reach the server during the lookup
-		claims[i] = &redisstore.Batch{Records: b.recordsToClaim(), Slot: b.NewSlot, At: now, Window: s.table.WindowOf(b.Rule)}
+		claims[i] = &redisstore.Batch{Records: b.recordsToClaim(), Slot: b.NewSlot, At: now, Window: s.table.windowInStore(b)}
 		claims[i].NeedsAnswer = !s.table.Forward // nothing is written after a failed claim, so it is withdrawn
 		claims[i].IsFilled = s.table.Rebuild     // lost ids are read back from Kafka, so the claim must reveal a loss
 		claims[i].LeavesSummary = b.LacksRead    // a retry can't read the slot, so it needs a digest of the claimed ids
@@ -205,7 +205,7 @@ func (s *sharedStore) free(ctx context.Context, b *Batch, slot ids.Slot, at int6
 func (s *sharedStore) changeWriters(
 	ctx context.Context, b *Batch, slot ids.Slot, change func(ids.Writers) ids.Writers,
 ) (ids.Writers, error) {
-	count := redisstore.WriterCount{Slot: slot, Window: s.table.WindowOf(b.Rule), Change: change}
+	count := redisstore.WriterCount{Slot: slot, Window: s.table.windowInStore(b), Change: change}
 	err := s.server.CountWriters(ctx, &count)
 	return count.Result, err
 }
@@ -236,14 +236,14 @@ func (s *sharedStore) CountFailedSearch(c *ids.Claim) bool {
 //
 // A repeat that comes just before the expiry makes the id stored, which starts its window anew. So it may last for two windows.
 func (s *sharedStore) IsExpired(b *Batch) bool {
-	return b.Rule.EndsOnTime() && time.Since(time.UnixMilli(b.Verdict.Claim.At)) > s.table.WindowOf(b.Rule)
+	return b.Rule.EndsOnTime() && time.Since(time.UnixMilli(b.Verdict.Claim.At)) > s.table.windowInStore(b)
 }
 
 // save tells the server which ids of a finished claim are stored, and which are free, so that other Oncegates need not read the
 // slot. An unresolved id is not freed: it stays pending in this slot until a later claim has stored its second copy.
 // fromResponse says that the broker's response alone has decided, which allows a cheaper update. The lock is held.
 func (s *sharedStore) save(b *Batch, c *ids.Claim, fromResponse bool) {
-	window := s.table.WindowOf(b.Rule)
+	window := s.table.windowInStore(b)
 	if !b.isUnresolved(c.Slot) {
 		s.server.Settle(b.Known, c, fromResponse, window, s.table.filledByIDsOf(b))
 	}

@@ -11,8 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/oncegate/oncegate/internal/kafka/records"
 	"github.com/oncegate/oncegate/internal/kafka/wire"
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/batches"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -56,6 +58,35 @@ func TestBatchesWaitForTheStoreInTheirOrder(t *testing.T) {
 	server.Restart(t)
 	Expect(t, "codes", codes(), []int16{0, 0, 0, 0})
 	Expect(t, "values", r.Values(t), "abcd")
+}
+
+// A batch keeps the rule under which it has arrived. Filling can't make up for that: it has read the topic before the batch is stored.
+func TestABatchThatWaitsForTheStoreGetsTheLongerWindow(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		next idtable.Rule
+		want time.Duration
+	}{
+		"a longer window":           {idtable.Rule{Header: "id", Window: week}, week},
+		"a shorter window":          {idtable.Rule{Header: "id", Window: time.Minute}, time.Hour},
+		"a rule for other ids":      {idtable.Rule{Header: "other", Window: week}, time.Hour},
+		"a rule that only observes": {idtable.Rule{Header: "id", Window: week, Observe: true}, time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			server := redis.Start(t)
+			r := NewRig(t, Sharing(t, server), Patient, NotFilling, func(c *proxy.Config) { c.IDs.Rules[0].Window = time.Hour })
+			server.Kill()
+			codes := sendAll(r.Dial(t), rows("k=a#1"))
+			awaitHeld(t, r)
+			c.next.Topics, c.next.By = Topic, records.ByHeader
+			r.SetRules([]idtable.Rule{c.next})
+			server.Restart(t)
+			Expect(t, "codes", codes(), []int16{0})
+			_, life := onlyEntry(t, server)
+			Expect(t, "the life of its id", life.Round(time.Hour), c.want)
+		})
+	}
 }
 
 // Producers go on sending while the store is down. Their backlogs must stay with them, and leave the memory to the others.
