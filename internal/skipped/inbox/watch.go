@@ -17,8 +17,9 @@ const Beat = 5 * time.Second
 const (
 	// trustedFor outlasts an election, and the death of the reader.
 	trustedFor = 12 * Beat
-	// firstCountWithin is how long a new watch may be without a count, and raise no alarm.
-	firstCountWithin = 2 * Beat
+	// firstCountWithin is how long a new watch may be without a count, and raise no alarm. It may wait two beats for a reader
+	// that has died.
+	firstCountWithin = 3 * Beat
 )
 
 // Status is what a Watch knows.
@@ -31,7 +32,11 @@ type Status struct {
 }
 
 // IsCurrent reports whether the count can be relied on. Otherwise, zero means nothing.
-func (s *Status) IsCurrent() bool { return time.Since(s.At) < trustedFor }
+func (s *Status) IsCurrent() bool { return time.Since(s.At) < trustedFor && !s.isUnconfirmed() }
+
+// isUnconfirmed reports whether only a count from before the watch says that nothing is open. The process that this one replaces
+// may have skipped a conflict after it.
+func (s *Status) isUnconfirmed() bool { return s.Open == 0 && !s.At.IsZero() && s.At.Before(s.began) }
 
 // IsOverdue reports whether there should be a current count by now, and is none.
 func (s *Status) IsOverdue() bool {
@@ -90,6 +95,9 @@ func (w *Watch) Run(ctx context.Context, store Store, each func(*Status)) {
 			w.beat(ctx)
 		case result := <-w.counting: // not only at the next beat, since the verdict waits for the first count
 			w.endCount(result)
+			if result.Err == nil && w.lease.Reads() {
+				w.publish(ctx)
+			}
 		case <-ctx.Done():
 		}
 	}
@@ -105,16 +113,18 @@ func (w *Watch) beat(ctx context.Context) {
 	if w.lease.Reads() && w.count(ctx) {
 		w.publish(ctx)
 	}
-	if !w.lease.Reads() { // another has been faster
+	switch s := w.Status(); {
+	case w.lease.Reads():
+	case s.isUnconfirmed() && s.Err == nil: // the reader's next count may be two beats away, so a new process counts once for itself
+		w.startCount(ctx)
+	default: // another has been faster
 		w.stopCount()
 	}
 }
 
 // count counts, and reports whether all is well. A long reading goes on in the background, so that the reader stays one.
 func (w *Watch) count(ctx context.Context) (ok bool) {
-	if w.counting == nil {
-		w.startCount(ctx)
-	}
+	w.startCount(ctx)
 	wait := Beat / 2
 	if w.lease.Looks() { // until it has taken the entry, others may begin to read, too
 		wait = Beat / 10
@@ -138,7 +148,11 @@ func (w *Watch) endCount(result Status) {
 	w.take(result.Count, result.At)
 }
 
+// startCount begins a count, unless one is running.
 func (w *Watch) startCount(ctx context.Context) {
+	if w.counting != nil {
+		return
+	}
 	if w.resumeAt != nil {
 		w.source.Resume(*w.resumeAt)
 		w.resumeAt = nil

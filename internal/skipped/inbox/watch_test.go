@@ -212,6 +212,63 @@ func TestASlowCountDoesNotWaitForTheNextBeat(t *testing.T) {
 	})
 }
 
+// The process that has skipped the conflict dies before its next count.
+func TestACountFromBeforeTheStartIsNoAllClear(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := new(fleet)
+		f.start(t, &pod{})[0].kill()
+		f.open.Store(1)
+		next := f.start(t, &pod{takes: time.Second})
+		if s := next[0].Status(); s.IsCurrent() {
+			t.Errorf("before it has counted, the next process has %+v", s)
+		}
+		f.expect(t, 1, time.Second, next)
+		if next[0].resumedAt.Load() != 1e6 {
+			t.Error("it has begun at the start")
+		}
+	})
+}
+
+func TestANewPodCountsAtMostOnce(t *testing.T) {
+	for open, want := range []int64{1, 0} {
+		synctest.Test(t, func(t *testing.T) {
+			f := new(fleet)
+			f.open.Store(int64(open))
+			pods := f.start(t, &pod{}, &pod{})
+			f.expect(t, open, 0, pods)
+			f.expect(t, open, 10*Beat, pods)
+			if got := pods[1].counts.Load(); got != want {
+				t.Errorf("beside %d open conflicts, it has counted %d times, want %d", open, got, want)
+			}
+		})
+	}
+}
+
+func TestASlowFirstCountIsSharedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := new(fleet)
+		first := f.start(t, &pod{takes: time.Second})
+		f.expect(t, 1, time.Second, first)
+		first[0].kill()
+		f.expect(t, 1, 0, f.start(t, &pod{}))
+	})
+}
+
+func TestADeathDuringTheFirstCountRaisesNoAlarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := new(fleet)
+		f.start(t, &pod{takes: time.Minute})[0].kill()
+		next := f.start(t, &pod{takes: 2 * time.Second})
+		for range 20 {
+			if s := next[0].Status(); s.IsOverdue() {
+				t.Fatalf("the next process has %+v", s)
+			}
+			time.Sleep(time.Second)
+		}
+		f.expect(t, 0, 0, next)
+	})
+}
+
 func TestADamagedCountIsNotTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fleet{entry: fmt.Sprintf(`{"written":%d,"count":{"open":3}}`, time.Now().UnixMilli())}
