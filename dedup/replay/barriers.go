@@ -55,8 +55,9 @@ func (m Barrier) With(c Change) Barrier {
 	return m
 }
 
-// IsLive reports whether an old record may be the last one of its record key.
-func (m Barrier) IsLive() bool { return m.Open != 0 || m.End > m.Newer }
+// IsLive reports whether an old record may be the last one of its record key. If End equals Newer, the "new" value is the last old
+// record itself: a reader of the topic takes any first copy of an id for new, but its writer knew better.
+func (m Barrier) IsLive() bool { return m.Open != 0 || m.End > 0 && m.End >= m.Newer }
 
 // Merge returns a shared store's barrier, with the closings that may still be on their way there. own has only the changes of
 // this process.

@@ -77,6 +77,19 @@ func TestNewValueEndsABarrier(t *testing.T) {
 	}
 }
 
+// The topic does not show that a value was written as an old record, so its reader reports a new value.
+func TestOldRecordDoesNotEndItsOwnBarrier(t *testing.T) {
+	written, read := Change{Closes: true, End: 5, Last: ID{1}}, Change{Closes: true, Newer: 5}
+	for _, barrier := range []Barrier{Barrier{}.With(written).With(read), Barrier{}.With(read).With(written)} {
+		if !barrier.IsLive() {
+			t.Errorf("%+v is over", barrier)
+		}
+		if barrier.With(Change{Closes: true, Newer: 6}).IsLive() {
+			t.Errorf("the next value does not end %+v", barrier)
+		}
+	}
+}
+
 // The retry of a repeat has a pending tombstone of another record key behind it. That proves nothing for the repeat.
 func TestPendingTombstoneSparesNoOtherRecordKey(t *testing.T) {
 	repeat := Record{RecordKey: 1, ID: ID{1}, State: Stored, Barrier: Barrier{End: 2, By: Stamp{ProducerID: 7}}}

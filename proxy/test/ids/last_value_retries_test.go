@@ -87,6 +87,31 @@ func TestKillsBetweenRetriesKeepLastValues_Slow(t *testing.T) {
 	}
 }
 
+// The retry of "delete k, k=b" is stored behind k=c, and compaction has removed its first attempt. So the topic shows k=b only once,
+// as if it were a new value. A process that reads it there must still store the retry of k=c.
+func TestReadingTakesNoRetryForANewValue(t *testing.T) {
+	t.Parallel()
+	store := storeThatOutlivesKills(t, "journal")
+	r, liar := NewLyingRig(t, WithCode(InDoubt), ByHeader, store)
+	compactTopic(t, r)
+	direct := r.Direct(t)
+	id, first, second := direct.ProducerID(), rows("k k=b#b"), rows("k=c#c")
+	wire.StampBatch(first.Topics[0].Partitions[0].Records, id, 0, 0)
+	wire.StampBatch(second.Topics[0].Partitions[0].Records, id, 0, 2)
+	r.FailNext(liar, InDoubt, true)
+	Expect(t, "the first attempt", r.Dial(t).Burst(first, second)[0][0].Code, InDoubt)
+	direct.Produce(rows("end=1")) // the last batch is never compacted
+	r.Broker.Compact()
+
+	for _, retry := range []*kmsg.ProduceRequest{first, second} {
+		r = NewRigBefore(t, r.Broker, r.Broker.ListenAddrs(), ByHeader, store)
+		awaitWhole(t, r)
+		Expect(t, "the error for a retry", r.Dial(t).Produce(retry)[0].Code, 0)
+	}
+	all := direct.Records()
+	Expect(t, "the last value", string(all[len(all)-1].Value), "c")
+}
+
 func TestEveryRetryKeepsLastValues_Long(t *testing.T) {
 	tier.SkipUnlessNamed(t)
 	for _, place := range []string{"memory", "journal", "shared"} {
