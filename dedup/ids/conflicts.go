@@ -182,6 +182,15 @@ func (v *Verdict) Repeats() func(yield func(Repeat) bool) {
 	}
 }
 
+// CountRepeats returns how many records Repeats has. A list of them needs it: one that grows leaves four times its size as garbage,
+// and for a large batch that comes faster than the collector frees it.
+func (v *Verdict) CountRepeats() (n int) {
+	for range v.Repeats() {
+		n++
+	}
+	return n
+}
+
 // SetConflict corrects what the digests have said of a record that the verdict skips.
 func (v *Verdict) SetConflict(i int, conflicts bool) {
 	switch at := &v.positions[i]; {

@@ -83,8 +83,9 @@ func (t *Turn) dueLetters() Step {
 }
 
 // unsureRecords returns the records that the verdict skips, and those that it writes as a rival, in their order.
-func (t *Turn) unsureRecords() (all []ids.Repeat) {
+func (t *Turn) unsureRecords() []ids.Repeat {
 	j, v := t.job, t.verdict
+	all := make([]ids.Repeat, 0, v.CountRepeats())
 	for r := range v.Repeats() {
 		r.Conflicts = r.Conflicts || j.KeepsConflicts && j.Records[r.Index].IsUncompared(r.Original)
 		all = append(all, r)
@@ -96,6 +97,7 @@ func (t *Turn) unsureRecords() (all []ids.Repeat) {
 	for _, r := range v.Claim.Records() {
 		claimed[r.ID] = r.At(v.Claim.Slot.Partition, unknownOffset)
 	}
+	all = slices.Grow(all, len(v.Write))
 	for _, i := range v.Write {
 		first := claimed[j.Records[i].ID]
 		all = append(all, ids.Repeat{Index: i, Original: first, Conflicts: !t.isReadBack && j.Records[i].Differs(first)})

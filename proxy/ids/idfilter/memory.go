@@ -11,6 +11,10 @@ import (
 // RecordBytes is the memory that a record with an id takes while it is in flight.
 const RecordBytes = 128
 
+// repeatBytes is what a record's job takes on top of that if it is a repeat, and waits for its original or its dead letter. Any
+// record may turn out to be one.
+const repeatBytes = 128
+
 // A batch under a rule gets a job, with a goroutine and a copy of at least frame.MinChunk. A partition has only one job at a
 // time. So the first few batches of a request are not counted, or a backlog for a few partitions would use up the budget.
 const (
@@ -39,8 +43,9 @@ func (s *Step) Memory() (ofIDs, ofJobs int64) {
 		isReadable := part.Problem == wire.BatchOK && n <= records.MaxRecords
 		if isReadable && (nameUnknown || s.rules.chooseRule(part, rule).rule != nil) {
 			ofIDs += int64(n) * RecordBytes
+			ofJobs += int64(n) * repeatBytes
 			jobs++
 		}
 	}
-	return ofIDs, max(0, jobs-fewJobs) * jobBytes
+	return ofIDs, ofJobs + max(0, jobs-fewJobs) * jobBytes
 }

@@ -25,7 +25,7 @@ func (t *jobTurn) lookAtSkipped() error {
 	if batch.Rule == idtable.WithoutIDs || batch.Identity.HasContent() { // no ids, or the content is a part of the id
 		return nil
 	}
-	var pairs []originals.Pair
+	pairs := make([]originals.Pair, 0, v.CountRepeats())
 	var written map[ids.ID]int
 	for r := range v.Repeats() {
 		// An earlier attempt has finished the record, but only after its client had timed out. It was compared then, and
@@ -77,7 +77,7 @@ func indexByID(all []ids.Record, indexes []int) map[ids.ID]int {
 // the same bytes come again, they only need a second look.
 func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 	batch := j.batch
-	var pairs []originals.Pair
+	pairs := make([]originals.Pair, 0, len(refusal.Records))
 	for n, i := range refusal.Records {
 		original := refusal.Originals[n]
 		p := originals.Pair{Index: i, Original: original.Place, Earlier: originals.NotInBatch}
@@ -105,7 +105,7 @@ func (j *job) excuseRepeats(refusal *ids.Refusal) (isAny bool, err error) {
 // even with an equal digest.
 func (t *jobTurn) lookAtSlot(offset int64) (hasOtherMessage bool, err error) {
 	batch, v := t.batch, &t.batch.Verdict
-	var pairs []originals.Pair
+	pairs := make([]originals.Pair, 0, len(v.Write))
 	for rank, i := range v.Write {
 		if r := &batch.Records[i]; r.HasLongSum() { // only then must its rule not miss a difference
 			at := r.At(v.Claim.Slot.Partition, ids.OffsetAt(offset, rank))

@@ -17,19 +17,22 @@ import (
 	"github.com/oncegate/oncegate/test/kit/audited"
 	"github.com/oncegate/oncegate/test/kit/batches"
 	"github.com/oncegate/oncegate/test/kit/fake"
+	"github.com/oncegate/oncegate/test/kit/tier"
 )
+
+// heap returns the bytes that the process uses now, and all that it has ever allocated.
+func heap() (used, allocated int64) {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.GC() // empties the pools
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc), int64(m.TotalAlloc)
+}
 
 // The memory budget counts requests as they came. So their records must not stay decompressed
 // while they wait for Kafka.
 func TestRuledBatchesWaitCompressed(t *testing.T) {
 	const producers = 40 // each sends 0.9 MB
-	heap := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.GC() // empties the pools
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
 	r := NewRig(t, ByHeader, func(c *proxy.Config) { c.GiveUp = time.Minute })
 	r.Insist(t, WithIDs(0, "first"))
 	goOn := make(chan struct{})
@@ -42,7 +45,7 @@ func TestRuledBatchesWaitCompressed(t *testing.T) {
 		return nil, nil, false
 	})
 	value := []byte(strings.Repeat(`{"status":"paid"},`, 50_000))
-	before := heap()
+	before, _ := heap()
 	for i := range producers {
 		record := kmsg.Record{Value: value, Headers: []kmsg.Header{{Key: "id", Value: fmt.Append(nil, i)}}}
 		b := batches.Encode(kmsg.RecordBatch{Attributes: 2, ProducerID: -1}, 1, s2.EncodeSnappy(nil, batches.Records(record)))
@@ -51,11 +54,46 @@ func TestRuledBatchesWaitCompressed(t *testing.T) {
 		r.Dial(t).Send(req)
 		<-arrived
 	}
-	grown := heap() - before
+	after, _ := heap()
+	grown := after - before
 	t.Logf("memory grew by %d MiB", grown>>20)
 	if grown > int64(producers*len(value)/2) {
 		t.Error("the records are kept decompressed")
 	}
+}
+
+// A repeat that waits for its original takes more memory than a new record. The budget must count that. And its garbage must be
+// little, since it comes faster than the collector frees it.
+func TestWaitingRepeatsTakeWhatIsCounted_NoRace(t *testing.T) {
+	tier.SkipUnlessNamed(t)
+	const count = 50_000
+	r := NewRig(t, ByHeader, NotFilling, Patient, func(c *proxy.Config) { c.IDs.Bytes, c.MemoryBudget, c.MaxFrame = 8<<20, 64<<20, 8<<20 })
+	all := make([]kmsg.Record, count)
+	for i := range all {
+		all[i].Headers = []kmsg.Header{{Key: "id", Value: fmt.Append(nil, "n", i)}, {Key: "type", Value: []byte("paid")}}
+	}
+	header := batches.Plain()
+	header.Attributes, header.FirstTimestamp, header.MaxTimestamp = 2, Recent, Recent
+	c, req := r.Dial(t), requestFor(batches.Encode(header, count, s2.EncodeSnappy(nil, batches.Records(all...))))
+	Expect(t, "the first answer", c.Produce(req)[0].Code, 0)
+
+	arrived, goOn := make(chan struct{}), make(chan struct{})
+	r.Broker.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		r.Broker.DropControl()
+		close(arrived)
+		fake.Hold(r.Broker, goOn)
+		return nil, nil, false
+	})
+	usedBefore, allocatedBefore := heap()
+	id := c.Send(req)
+	<-arrived
+	used, allocated := heap()
+	used, allocated, counted := used-usedBefore, allocated-allocatedBefore, r.Memory.Used()
+	close(goOn)
+	Expect(t, "the second answer", AnswersOf(c.Receive(req, id))[0].Code, 0)
+	t.Logf("bytes for each repeat: %d are counted, %d used, and %d allocated", counted/count, used/count, allocated/count)
+	Expect(t, "the budget counts what is used", used <= counted, true)
+	Expect(t, "the garbage is little", allocated <= 2*counted, true)
 }
 
 // Records with ids count against the memory budget, however small their request is.
