@@ -47,5 +47,5 @@ func (s *Step) Memory() (ofIDs, ofJobs int64) {
 			jobs++
 		}
 	}
-	return ofIDs, ofJobs + max(0, jobs-fewJobs) * jobBytes
+	return ofIDs, ofJobs + max(0, jobs-fewJobs)*jobBytes
 }

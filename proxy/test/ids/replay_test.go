@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/oncegate/oncegate/proxy"
+	"github.com/oncegate/oncegate/proxy/ids/idtable"
 	. "github.com/oncegate/oncegate/proxy/test/proxytest"
 	"github.com/oncegate/oncegate/test/kit/fake"
 	"github.com/oncegate/oncegate/test/kit/redis"
@@ -20,6 +21,39 @@ func newTopicRig(t *testing.T, policy string, store func(*proxy.Config)) *Rig {
 	_, err := kadm.NewClient(r.Client(t)).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &policy}, Topic)
 	Expect(t, "creating the topic", err, nil)
 	return r
+}
+
+// A new Oncegate knows the values of a record key only from the topic. If an older one has come last, as in a replay that has not
+// ended, the rest of that replay must be stored. Otherwise its repeats are skipped.
+func TestReplayGoesOnAfterTheIDsAreLost(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		policy             string
+		precaution         string
+		topic, sent, added string // each letter is a value and its id
+	}{
+		{"compact", "", "aba", "b", "b"},
+		{"compact", "", "abcab", "c", "c"},
+		{"delete", idtable.PrecautionOn, "abca", "bc", "bc"},
+		{"compact", "", "abab", "ab", ""},
+		{"compact", "", "abb", "a", ""},
+		{"compact", "", "abac", "b", ""},
+		{"compact", idtable.PrecautionOff, "aba", "b", ""},
+		{"delete", "", "aba", "b", ""},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			r := newTopicRig(t, c.policy, Patient)
+			for _, value := range c.topic {
+				r.Direct(t).Produce(rows(fmt.Sprintf("k=%c#%[1]c", value)))
+			}
+			r = podOn(t, r.Broker, ByHeader, func(cfg *proxy.Config) { cfg.IDs.Rules[0].Precaution = c.precaution })
+			awaitWhole(t, r)
+			for _, value := range c.sent {
+				write(t, r, fmt.Sprintf("k=%c#%[1]c", value))
+			}
+			Expect(t, "the topic", r.Direct(t).Values(), c.topic+c.added)
+		})
+	}
 }
 
 // Oncegate has not seen the id of a row's first value, and knows that of its second. A program sends both again.
