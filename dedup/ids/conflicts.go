@@ -182,8 +182,8 @@ func (v *Verdict) Repeats() func(yield func(Repeat) bool) {
 	}
 }
 
-// CountRepeats returns how many records Repeats has. A list of them needs it: one that grows leaves four times its size as garbage,
-// and for a large batch that comes faster than the collector frees it.
+// CountRepeats returns how many records Repeats yields, so that a list of them can be made at its full size. A list that grows
+// leaves four times its size as garbage, and for a large batch that comes faster than the collector frees it.
 func (v *Verdict) CountRepeats() (n int) {
 	for range v.Repeats() {
 		n++

@@ -56,7 +56,7 @@ func (m Barrier) With(c Change) Barrier {
 }
 
 // IsLive reports whether an old record may be the last one of its record key. If End equals Newer, the "new" value is the last old
-// record itself: a reader of the topic takes any first copy of an id for new, but its writer knew better.
+// record itself: the topic does not show how a record was written, so filling takes each first copy of an id for a new value.
 func (m Barrier) IsLive() bool { return m.Open != 0 || m.End > 0 && m.End >= m.Newer }
 
 // Merge returns a shared store's barrier, with the closings that may still be on their way there. own has only the changes of
